@@ -17,11 +17,18 @@ from project import HERE, PROJECT, REPO, VERSION, Architecture, commit_time, mai
 PROGRAMS = ("zk-server", "zk-cli")
 
 
+def alerts() -> str:
+    """The chart's rules, without those that need the operator."""
+    rules = (REPO / "charts/zk-operator/files/alerts.yaml").read_text()
+    return rules[: rules.index("\n      # --- These need the operator")]
+
+
 def shared(home: str, docs: str, places: str, programs: Path, architecture: Architecture) -> Tree:
     """What both forms contain. `places` is the folder of the programs."""
     tree = Tree()
     tree.copy(HERE / "bin", f"{home}/bin")
     tree.copy(REPO / "docs", docs)
+    tree.add(f"{home}/alerts.yaml", alerts())
     for program in PROGRAMS:
         tree.add(f"{places}/{program}", stripped(programs / program, architecture), 0o755)
     return tree

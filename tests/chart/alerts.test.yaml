@@ -7,19 +7,21 @@ tests:
   - name: MembersDivergent
     interval: 1m
     input_series:
-      - series: 'zk_ensemble_divergent_members{namespace="prod", ensemble="zoo"}'
-        values: '0x4 1x5'
+      - series: 'member_problem{namespace="prod", ensemble="zoo", member="2", pod="zoo-1", reason="MembersDivergent"}'
+        values: '0 1 1 0'
     alert_rule_test:
       - alertname: MembersDivergent
-        eval_time: 4m
+        eval_time: 1m
       - alertname: MembersDivergent
-        eval_time: 5m
+        eval_time: 2m
         exp_alerts:
-          - exp_labels: { severity: critical, namespace: "prod", ensemble: "zoo" }
+          - exp_labels: { severity: critical, namespace: "prod", ensemble: "zoo", member: "2", pod: "zoo-1" }
             exp_annotations:
-              summary: Members of ZooKeeper ensemble prod/zoo hold different data.
-              description: "1 member(s) have other data than the majority, and need a resync."
+              summary: Member zoo-1 of ZooKeeper ensemble prod/zoo has wrong data, and its repair has not begun.
+              description: It needs a resync. The status says what that waits for.
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#membersdivergent
+      - alertname: MembersDivergent
+        eval_time: 3m
 
   - name: MemberDiverged
     interval: 1m
@@ -85,7 +87,7 @@ tests:
       - alertname: WritesCut
         eval_time: 8m
         exp_alerts:
-          - exp_labels: { severity: warning, namespace: "prod", pod: "zoo-0" }
+          - exp_labels: { severity: info, namespace: "prod", pod: "zoo-0" }
             exp_annotations:
               summary: ZooKeeper server prod/zoo-0 set aside writes that its leader lacks.
               description: That is normal after the crash of a leader. If a volume was lost or restored too, cut-ZXID may be the only copy of acknowledged writes.
@@ -97,20 +99,24 @@ tests:
     interval: 1m
     input_series:
       - series: 'last_unconfirmed_timestamp_seconds{instance="zk1:8080"}'
-        values: '0x5 360x70'
+        values: '0 0 120x10'
+      - series: 'synced_followers'
+        values: '2 1x4 2 1x5'
+      - series: 'quorum_size'
+        values: '3x12'
     alert_rule_test:
       - alertname: HistoryUnconfirmed
-        eval_time: 4m
+        eval_time: 2m
       - alertname: HistoryUnconfirmed
-        eval_time: 8m
+        eval_time: 3m
         exp_alerts:
-          - exp_labels: { severity: warning, instance: "zk1:8080" }
+          - exp_labels: { severity: critical, instance: "zk1:8080" }
             exp_annotations:
               summary: ZooKeeper server zk1:8080 went on without hearing every voter.
               description: It was emptied or restored, or went back to older data. Writes that only an absent voter has may be lost. Start that voter.
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#historyunconfirmed
       - alertname: HistoryUnconfirmed
-        eval_time: 70m
+        eval_time: 9m
 
   - name: WritesLost
     interval: 1m
@@ -129,77 +135,64 @@ tests:
               description: A quorum serves a state from before writes that the operator saw committed.
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#writeslost
 
-  - name: HistoryKept
-    interval: 1m
-    input_series:
-      - series: 'zk_ensemble_member_kept_histories{namespace="prod", ensemble="zoo", member="2"}'
-        values: '0x4 1x5'
-    alert_rule_test:
-      - alertname: HistoryKept
-        eval_time: 4m
-      - alertname: HistoryKept
-        eval_time: 5m
-        exp_alerts:
-          - exp_labels: { severity: critical, namespace: "prod", ensemble: "zoo", member: "2" }
-            exp_annotations:
-              summary: Member 2 of ZooKeeper ensemble prod/zoo keeps data that its leader never had.
-              description: Acknowledged writes may be lost. The directories kept-* on its volume may be their only copy.
-              runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#historykept
-
   - name: DigestMismatch
     interval: 1m
     input_series:
-      - series: 'zk_ensemble_member_digest_mismatches{namespace="prod", ensemble="zoo", member="2"}'
-        values: '3x9'
-      - series: 'zk_ensemble_condition{namespace="prod", ensemble="zoo", type="MembersConsistent"}'
-        values: '1x4 0x5'
+      - series: 'member_problem{namespace="prod", ensemble="zoo", member="2", pod="zoo-1", reason="DataInDoubt"}'
+        values: '0 1 1 0'
     alert_rule_test:
       - alertname: DigestMismatch
-        eval_time: 4m
+        eval_time: 1m
       - alertname: DigestMismatch
-        eval_time: 5m
+        eval_time: 2m
         exp_alerts:
-          - exp_labels: { severity: critical, namespace: "prod", ensemble: "zoo", member: "2" }
+          - exp_labels: { severity: critical, namespace: "prod", ensemble: "zoo", member: "2", pod: "zoo-1" }
             exp_annotations:
-              summary: Member 2 of ZooKeeper ensemble prod/zoo reported a digest mismatch.
-              description: "Its data differed from the leader's after 3 transaction(s). Either the member or the leader is wrong. Rollouts wait."
+              summary: Member zoo-1 of ZooKeeper ensemble prod/zoo reported a digest mismatch.
+              description: Either the member or the leader has wrong data, and the members cannot tell which. Rollouts wait.
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#digestmismatch
+      - alertname: DigestMismatch
+        eval_time: 3m
 
   - name: EpochFileUnhealthy
     interval: 1m
     input_series:
-      - series: 'zk_ensemble_member_epoch_files_healthy{namespace="prod", ensemble="zoo", member="2"}'
-        values: '1x4 0x5'
+      - series: 'member_problem{namespace="prod", ensemble="zoo", member="2", pod="zoo-1", reason="EpochFileUnhealthy"}'
+        values: '0 1 1 0'
     alert_rule_test:
       - alertname: EpochFileUnhealthy
-        eval_time: 5m
+        eval_time: 1m
       - alertname: EpochFileUnhealthy
-        eval_time: 6m
+        eval_time: 2m
         exp_alerts:
-          - exp_labels: { severity: critical, namespace: "prod", ensemble: "zoo", member: "2" }
+          - exp_labels: { severity: critical, namespace: "prod", ensemble: "zoo", member: "2", pod: "zoo-1" }
             exp_annotations:
-              summary: Epoch files of member 2 of ZooKeeper ensemble prod/zoo are missing, unreadable or wrong.
+              summary: Epoch files of member zoo-1 of ZooKeeper ensemble prod/zoo are missing, unreadable or wrong.
               description: The member may fail at its next start. Do not restart it. The condition EpochFilesHealthy names the fault.
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#epochfileunhealthy
+      - alertname: EpochFileUnhealthy
+        eval_time: 3m
 
   - name: ResyncFailed
     interval: 1m
     input_series:
-      - series: 'zk_ensemble_resyncs_total{namespace="prod", ensemble="zoo", result="failed"}'
-        values: '0x9 1x30'
-      - series: 'zk_ensemble_resyncs_total{namespace="prod", ensemble="zoo", result="done"}'
-        values: '0 1 2 3 4 5 6 7 8 9x30'
+      - series: 'member_problem{namespace="prod", ensemble="zoo", member="2", pod="zoo-1", reason="ResyncFailed"}'
+        values: '0 1 0x5'
+      - series: 'member_problem{namespace="prod", ensemble="zoo", member="2", pod="zoo-1", reason="NoLeader"}'
+        values: '1x3 0x3'
     alert_rule_test:
       - alertname: ResyncFailed
-        eval_time: 9m
+        eval_time: 1m
       - alertname: ResyncFailed
-        eval_time: 12m
+        eval_time: 3m
         exp_alerts:
-          - exp_labels: { severity: critical, namespace: "prod", ensemble: "zoo" }
+          - exp_labels: { severity: critical, namespace: "prod", ensemble: "zoo", member: "2", pod: "zoo-1" }
             exp_annotations:
-              summary: A member of ZooKeeper ensemble prod/zoo failed its resync.
+              summary: Member zoo-1 of ZooKeeper ensemble prod/zoo failed its resync.
               description: Its copy of the leader's data has a different digest. It serves no clients until a resync succeeds. The operator tries again.
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#resyncfailed
+      - alertname: ResyncFailed
+        eval_time: 4m
 
   - name: QuorumLost
     interval: 1m
@@ -237,7 +230,7 @@ tests:
       - alertname: QuorumLost
         eval_time: 20m
       - alertname: NotServing
-        eval_time: 4m
+        eval_time: 0m
       - alertname: NotServing
         eval_time: 5m
         exp_alerts:
@@ -352,7 +345,7 @@ tests:
           - exp_labels: { severity: warning, namespace: "prod", ensemble: "zoo" }
             exp_annotations:
               summary: ZooKeeper ensemble prod/zoo will stop serving if one more voter fails.
-              description: Only 2 voters are synced, which is exactly a quorum. Do not drain or upgrade nodes.
+              description: Exactly a quorum of the voters is synced. Do not drain or upgrade nodes.
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#quorumatrisk
 
   - name: SplitLeader
@@ -368,7 +361,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, namespace: "prod", ensemble: "zoo" }
             exp_annotations:
-              summary: "2 members of ZooKeeper ensemble prod/zoo report that they lead."
+              summary: Several members of ZooKeeper ensemble prod/zoo report that they lead.
               description: The leader with the lower epoch has lost its quorum and has not stepped down. Check for a network partition.
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#splitleader
 
@@ -392,10 +385,10 @@ tests:
   - name: WritesRefused
     interval: 1m
     input_series:
-      - series: 'zk_ensemble_writes_refused{namespace="prod", ensemble="zoo", resource="memory"}'
+      - series: 'member_problem{namespace="prod", ensemble="zoo", reason="MemoryFull"}'
         values: '0x3 1x3 0x3'
       # A leader with a full disk hands over.
-      - series: 'zk_ensemble_writes_refused{namespace="prod", ensemble="zoo", resource="disk"}'
+      - series: 'member_problem{namespace="prod", ensemble="zoo", reason="DiskFull"}'
         values: '0 0 1 0x5 1 1'
     alert_rule_test:
       - alertname: WritesRefused
@@ -474,7 +467,7 @@ tests:
           - exp_labels: { severity: critical, namespace: "prod", ensemble: "zoo" }
             exp_annotations:
               summary: A volume of ZooKeeper ensemble prod/zoo is nearly full or does not grow.
-              description: The condition StorageHealthy names the member and the cause. If the disk of the leader fills up, the leader refuses writes that add data.
+              description: The status names the member and the cause. If the disk of the leader fills up, the leader refuses writes that add data.
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#diskpressure
 
   - name: DiskWillFill
@@ -699,7 +692,7 @@ tests:
           - exp_labels: { severity: warning }
             exp_annotations:
               summary: No zk-operator is active.
-              description: No operator holds the lease, or Prometheus cannot scrape it. Ensembles continue to serve, but most alerts about them cannot fire.
+              description: No operator holds the lease, or Prometheus cannot scrape it. Only the alerts that use the metrics of members can begin.
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#operatordown
 
   - name: BackupFailing
@@ -820,3 +813,169 @@ tests:
               summary: The backup agent and the leader of ZooKeeper ensemble prod/zoo disagree about the time.
               description: Their clocks differ by more than 5 s. If the leader's clock is wrong, a restore by time gives the data of the wrong time.
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#backupclockwrong
+
+  - name: DataUnusable
+    interval: 1m
+    input_series:
+      - series: 'member_problem{namespace="prod", ensemble="zoo", member="2", pod="zoo-1", reason="DataUnusable"}'
+        values: '0 1 1 0'
+    alert_rule_test:
+      - alertname: DataUnusable
+        eval_time: 1m
+      - alertname: DataUnusable
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: { severity: critical, namespace: "prod", ensemble: "zoo", member: "2", pod: "zoo-1" }
+            exp_annotations:
+              summary: Member zoo-1 of ZooKeeper ensemble prod/zoo cannot use its data, and its repair has not begun.
+              description: It needs a resync. The status names the damaged file, and says what the repair waits for.
+              runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#dataunusable
+      - alertname: DataUnusable
+        eval_time: 3m
+
+  - name: HistoryKept goes on while its member is down, and ends with the ensemble
+    interval: 1m
+    input_series:
+      - series: 'zk_ensemble_member_problem{namespace="prod", ensemble="zoo", member="2", pod="zoo-1", reason="HistoryKept"}'
+        values: '1x2 stale'
+      - series: 'zk_ensemble_member_up{namespace="prod", ensemble="zoo", member="2", pod="zoo-1"}'
+        values: '1x2 0x7 stale'
+      - series: 'leader_election_master_status{name="zk-operator"}'
+        values: '1x12'
+    alert_rule_test:
+      - alertname: HistoryKept
+        eval_time: 0m
+      - alertname: HistoryKept
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: { severity: critical, namespace: "prod", ensemble: "zoo", member: "2", pod: "zoo-1" }
+            exp_annotations:
+              summary: Member zoo-1 of ZooKeeper ensemble prod/zoo keeps data that its leader never had.
+              description: Acknowledged writes may be lost. The directories kept-* on its volume may be their only copy.
+              runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#historykept
+      - alertname: HistoryKept
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: critical, namespace: "prod", ensemble: "zoo", member: "2", pod: "zoo-1" }
+            exp_annotations:
+              summary: Member zoo-1 of ZooKeeper ensemble prod/zoo keeps data that its leader never had.
+              description: Acknowledged writes may be lost. The directories kept-* on its volume may be their only copy.
+              runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#historykept
+      - alertname: HistoryKept
+        eval_time: 11m
+
+  - name: DigestMismatch of an earlier release
+    interval: 1m
+    input_series:
+      - series: 'zk_ensemble_member_digest_mismatches{namespace="prod", ensemble="zoo", member="2", pod="zoo-1"}'
+        values: '3x9'
+      - series: 'zk_ensemble_problem{namespace="prod", ensemble="zoo", reason="MismatchSeen"}'
+        values: '_x3 1x5'
+    alert_rule_test:
+      - alertname: DigestMismatch
+        eval_time: 3m
+      - alertname: DigestMismatch
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: { severity: critical, namespace: "prod", ensemble: "zoo", member: "2", pod: "zoo-1" }
+            exp_annotations:
+              summary: Member zoo-1 of ZooKeeper ensemble prod/zoo reported a digest mismatch.
+              description: Either the member or the leader has wrong data, and the members cannot tell which. Rollouts wait.
+              runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#digestmismatch
+
+  - name: MemoryDamaged
+    interval: 1m
+    input_series:
+      - series: 'last_memory_damage_timestamp_seconds{namespace="prod", ensemble="zoo", member="2", pod="zoo-1"}'
+        values: '0 0 120 stale'
+    alert_rule_test:
+      - alertname: MemoryDamaged
+        eval_time: 1m
+      - alertname: MemoryDamaged
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: warning, namespace: "prod", ensemble: "zoo", member: "2", pod: "zoo-1" }
+            exp_annotations:
+              summary: Member zoo-1 of ZooKeeper ensemble prod/zoo had damaged memory in the last hour.
+              description: It has restarted, and has read the right data from its files. If that repeats, test the memory of the machine.
+              runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#memorydamaged
+
+  - name: ClaimDeleted
+    interval: 1m
+    input_series:
+      - series: 'zk_ensemble_problem{namespace="prod", ensemble="zoo", reason="ClaimDeleted"}'
+        values: '1x12'
+    alert_rule_test:
+      - alertname: ClaimDeleted
+        eval_time: 10m
+      - alertname: ClaimDeleted
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: { severity: critical, namespace: "prod", ensemble: "zoo" }
+            exp_annotations:
+              summary: Claims of ZooKeeper ensemble prod/zoo are deleted, and the operator has not saved the data.
+              description: The data ends with the pods. Delete no pod, and drain no node.
+              runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#claimdeleted
+
+  - name: An alert outlasts its operator, and ends if the next one finds no ensemble
+    interval: 1m
+    input_series:
+      - series: 'zk_ensemble_writes_lost{namespace="prod", ensemble="zoo"}'
+        values: '1 1 stale'
+      - series: 'zk_ensemble_rollout_phase{namespace="prod", ensemble="zoo", phase="Complete"}'
+        values: '1 1 stale'
+      - series: 'leader_election_master_status{name="zk-operator"}'
+        values: '1 1 stale _x7 1x5'
+    alert_rule_test:
+      - alertname: WritesLost
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: { severity: critical, namespace: "prod", ensemble: "zoo" }
+            exp_annotations:
+              summary: ZooKeeper ensemble prod/zoo has lost committed writes.
+              description: A quorum serves a state from before writes that the operator saw committed.
+              runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#writeslost
+      - alertname: WritesLost
+        eval_time: 12m
+
+  - name: A long restore pages only for an error
+    interval: 1m
+    input_series:
+      - series: 'zk_ensemble_condition{namespace="prod", ensemble="zoo", type="Available"}'
+        values: '0x12'
+      - series: 'zk_ensemble_rollout_phase{namespace="prod", ensemble="zoo", phase="Bootstrapping"}'
+        values: '1x12'
+      - series: 'zk_ensemble_restoring{namespace="prod", ensemble="zoo"}'
+        values: '1x9 0x3'
+    alert_rule_test:
+      - alertname: NotServing
+        eval_time: 10m
+      - alertname: NotServing
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: { severity: critical, namespace: "prod", ensemble: "zoo" }
+            exp_annotations:
+              summary: ZooKeeper ensemble prod/zoo serves no clients.
+              description: The ensemble has not started yet, or it has a quorum and no ready pod.
+              runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#notserving
+
+  - name: A Java member may serve while it is up
+    interval: 1m
+    input_series:
+      - series: 'member_serving{namespace="prod", ensemble="zoo", instance="ours"}'
+        values: '0x9'
+      - series: 'up{namespace="prod", ensemble="zoo", instance="ours"}'
+        values: '1x9'
+      - series: 'up{namespace="prod", ensemble="zoo", instance="java"}'
+        values: '1x4 0x5'
+    alert_rule_test:
+      - alertname: QuorumLost
+        eval_time: 5m
+      - alertname: QuorumLost
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { severity: critical, namespace: "prod", ensemble: "zoo" }
+            exp_annotations:
+              summary: ZooKeeper ensemble prod/zoo has no quorum and serves no clients.
+              description: For one minute, no leader has had a synced majority of the voters. Do not delete any volume.
+              runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#quorumlost

@@ -3,25 +3,28 @@
 import json
 import re
 import subprocess
+import time
 import urllib.request
 from pathlib import Path
 
+import package
 import pytest
 import yaml
 from zkharness import servers, tools
 from zkharness.ports import free_port
+from zkharness.recordings import replay, scrape
+from zkharness.stories import TABLE
 from zkharness.variants import slow
 
 HERE = Path(__file__).parent
 REPO = HERE.parents[1]
 FILES = REPO / "charts/zk-operator/files"
-RULES = yaml.safe_load((FILES / "alerts.yaml").read_text())["groups"][0]["rules"]
+ALL_RULES = yaml.safe_load((FILES / "alerts.yaml").read_text())["groups"][0]["rules"]
+RULES = [rule for rule in ALL_RULES if "alert" in rule]
 DASHBOARD = json.loads((FILES / "dashboard.json").read_text())
 PANELS = [panel for panel in DASHBOARD["panels"] if panel["type"] != "row"]
 # Metrics of the operator; `cargo test` compares these with what it exports.
 OPERATORS = ("zk_ensemble_", "controller_runtime_", "workqueue_", "leader_election_", "zk_operator_")
-# The labels of a section of the runbook. The last one is optional.
-LABELS = ["Meaning.", "Diagnosis.", "Fix.", "Do not"]
 
 
 def promtool(*arguments):
@@ -38,9 +41,9 @@ def expressions():
 
 def metrics(query):
     """The names of metrics in a query: words that are neither functions, labels nor operators."""
-    bare = re.sub(r'"[^"]*"|\{[^}]*\}|\[[^]]*\]|\b(?:by|on|without|ignoring)\s*\([^)]*\)', " ", query)
+    bare = re.sub(r'zkensemble:\w+|"[^"]*"|\{[^}]*\}|\[[^]]*\]|\b(?:by|on|without|ignoring)\s*\([^)]*\)', " ", query)
     words = re.findall(r"\b([a-z_][a-z0-9_]*)\b(?!\s*\()", bare)
-    return {word for word in words if word not in ("and", "or", "unless", "bool", "offset")}
+    return {word for word in words if word not in ("and", "or", "unless", "bool", "offset", "group_left", "up")}
 
 
 @pytest.mark.parametrize("takes_hours", (False, slow(True)))
@@ -64,13 +67,20 @@ def test_each_alert_is_seen_firing_and_silent():
 
 def test_the_runbook_has_a_section_for_each_alert():
     text = (REPO / "docs/runbook.md").read_text()
-    sections = {part.split("\n", 1)[0]: part for part in text.split("\n## ")[1:]}
-    assert list(sections) == [rule["alert"] for rule in RULES], "in the order of the file"
-    for rule in RULES:
-        section, url = sections[rule["alert"]], rule["annotations"]["runbook_url"]
-        assert url.endswith(f"/docs/runbook.md#{rule['alert'].lower()}")
-        assert re.findall(r"^\*\*(.+?)\*\*", section, re.M) in (LABELS, LABELS[:-1]), rule["alert"]
-        assert "```sh" in section, f"{rule['alert']}: no command"
+    assert sorted(re.findall(r"^##+ (\w+)\n.", text, re.M)) == sorted(rule["alert"] for rule in RULES)
+    assert all(rule["annotations"]["runbook_url"].endswith(f"/docs/runbook.md#{rule['alert'].lower()}") for rule in RULES)
+    assert len(text.split()) <= 5000
+
+
+def test_a_story_plays_each_incident_of_the_table():
+    stories = "".join(path.read_text() for path in (REPO / "tests/k8s_operator").glob("test_*.py"))
+    assert set(re.findall(r'story\.reach\("([^"]+)"', stories)) == TABLE.keys()
+
+
+def test_a_panel_has_one_line_for_each_pod():
+    """Fault: each new address of a pod began another line."""
+    targets = [target for panel in PANELS for target in panel["targets"] if re.search("pod|member}", target.get("legendFormat", ""))]
+    assert targets and all(" by (pod) (" in target["expr"] for target in targets)
 
 
 def test_every_query_of_the_dashboard_can_be_read(tmp_path):
@@ -91,21 +101,37 @@ def test_panels_have_names_of_their_own_and_do_not_overlap():
         taken |= cells
 
 
+def start_with_admin_ports(ensemble):
+    ports = [free_port() for _ in ensemble.members]
+    for member, port in zip(ensemble.members, ports, strict=True):
+        member.config.write_text(member.config.read_text().replace("admin.enableServer=false", f"admin.serverAddress=127.0.0.1\nadmin.serverPort={port}"))
+    ensemble.start()
+    return [f"127.0.0.1:{port}" for port in ports]
+
+
+def test_the_rules_of_the_package_page_only_for_an_outage_on_hosts(make_ensemble):
+    """The last member serves reads, and then it ends too."""
+    ensemble = make_ensemble([servers.OURS] * 3, {"readonlymode.enabled": "true"})
+    addresses, samples = start_with_admin_ports(ensemble), []
+    for member, modes, expected in zip(ensemble.members, (("leader", "follower"), ("read-only",), (None,)), ([], ["QuorumLost"], ["QuorumLost"]), strict=True):
+        member.stop()
+        servers.wait_until(lambda modes=modes: servers.mode(ensemble[3].port) in modes, 30, f"the last member is {modes}")
+        samples.append((time.time() + 30 * len(samples), {series: value for address in addresses for series, value in scrape(address, job="zookeeper").items()}))
+        assert [alert.name for alert in replay(samples, package.alerts()) if alert.last_s > 3600] == expected
+
+
 @pytest.fixture(scope="module")
 def exported(tmp_path_factory):
-    """The names that a real server exports."""
-    port = free_port()
-    settings = {"admin.enableServer": "true", "admin.serverAddress": "127.0.0.1", "admin.serverPort": port}
-    member = servers.Member(tmp_path_factory.mktemp("metrics"), servers.OURS, settings=settings).start()
-    with urllib.request.urlopen(f"http://127.0.0.1:{port}/metrics", timeout=10) as answer:
-        text = answer.read().decode()
-    member.stop()
+    """The names that real servers export."""
+    ensemble = servers.Ensemble(tmp_path_factory.mktemp("metrics"), [servers.OURS] * 3)
+    text = "".join(urllib.request.urlopen(f"http://{address}/metrics", timeout=10).read().decode() for address in start_with_admin_ports(ensemble))
+    ensemble.stop()
     # A metric that has no series yet, such as that of certificates without TLS, has a type.
     return set(re.findall(r"^(?:# TYPE )?([a-z_][a-z0-9_]*)", text, re.M))
 
 
 def test_every_metric_of_the_servers_exists(exported):
-    named = set().union(*map(metrics, expressions() + [rule["expr"] for rule in RULES]))
+    named = set().union(*map(metrics, expressions() + [rule["expr"] for rule in ALL_RULES]))
     ours = {name for name in named if not name.startswith(OPERATORS)}
     assert {"fsynctime_sum", "readlatency"} <= ours, "the names are found"
     assert ours <= exported, f"no server exports {sorted(ours - exported)}"

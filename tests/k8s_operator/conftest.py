@@ -3,10 +3,13 @@
 import os
 import socket
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 from cluster import for_tests
 from zkharness import names
+from zkharness.operators import Operator
+from zkharness.stories import Story
 
 
 @pytest.fixture(scope="session", autouse=True)
@@ -25,3 +28,9 @@ def cluster() -> Iterator[None]:
 @pytest.fixture(autouse=True)
 def names_of_the_cluster(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(socket, "getaddrinfo", names.getaddrinfo)
+
+
+@pytest.fixture
+def story(operator: Operator, tmp_path: Path) -> Iterator[Story]:
+    with Story(operator, tmp_path) as recorded:
+        yield recorded

@@ -1,13 +1,20 @@
 """Real faults make the chart's alerts fire in a real Prometheus, and the fix of the runbook ends each alert."""
 
+import re
+
 import pytest
 from kazoo.exceptions import SystemZookeeperError
 from zkharness.clients import client
 from zkharness.divergence import make_divergent
+from zkharness.incidents import obey, wait_healed
+from zkharness.kubernetes import node_is_ready, nodes_lost
+from zkharness.operators import WATCHES_NODES
 from zkharness.prometheus import Prometheus
+from zkharness.recordings import RULES
 from zkharness.resources import LONG_MEMORY, ZkEnsemble
 from zkharness.runbook import Runbook
-from zkharness.volumes import Volume
+from zkharness.servers import wait_until
+from zkharness.volumes import NO_CHECK_OF_MEMORY, Volume
 
 MANUAL = {"policy": "Manual"}
 
@@ -24,26 +31,33 @@ def pod_of(zoo, labels):
     return next(member["name"] for member in zoo.status()["members"] if str(member["id"]) == labels["member"])
 
 
-def test_a_member_that_lacks_a_write_alerts_until_the_user_resyncs_it(operator, namespace, prometheus, tmp_path):
+def test_a_member_that_lacks_a_write_alerts_until_the_user_resyncs_it(operator, namespace, prometheus, tmp_path, story):
     zoo = ZkEnsemble(namespace, config=LONG_MEMORY, resync=MANUAL).apply().wait()
     page, alerts = Runbook(zoo, tmp_path), ("MembersDivergent", "DigestMismatch")
     prometheus.wait_silent(*alerts)
     pod = make_divergent(zoo).pod
-    assert prometheus.wait_firing("MembersDivergent")["ensemble"] == "zoo"
-    labels = prometheus.wait_firing("DigestMismatch")
-    assert pod_of(zoo, labels) == pod
-    zoo.wait_message("MembersConsistent", f"kubectl zk -n {zoo.namespace.name} resync zoo {labels['member']}")
+    assert pod_of(zoo, prometheus.wait_firing("MembersDivergent")) == pod
+    zoo.wait_message("MembersConsistent", f"kubectl zk -n {zoo.namespace.name} resync zoo {pod}")
     assert "MemberFenced" not in namespace.reasons("zoo") and prometheus.firing("MembersDivergent")
 
-    page.run("MembersDivergent", "zk resync", POD=pod)
+    scene = story.reach("divergence-under-manual", pod)
+    page.run("Alerts about data", "zk resync", POD=pod)
     zoo.wait_resynced(pod)
     prometheus.wait_silent(*alerts)
     assert pod_of(zoo, prometheus.wait_firing("MemberDiverged")) == pod
     assert zoo.served_by(pod, "/lost") == b"by one"
     assert "quarantine-" in namespace.kubectl("exec", pod, "--", "ls", "/var/lib/zookeeper/data")
+    story.assert_pages_ended()
+    log = operator.log_tail(1000)
+    assert [len(re.findall(f'problem {verb}.*{pod} has wrong data', log)) for verb in ("began", "ended")] == [1, 1], log
+    assert f"{pod} has wrong data. Its repair waits for" in namespace.kubectl("get", "events")
+    false_rule = "\n      - { alert: Noise, expr: member_serving == 1, labels: { severity: warning } }\n"
+    for rules in (RULES + false_rule, re.sub(r" +- alert: MembersDivergent\n(.+\n)+", "", RULES)):
+        with pytest.raises(AssertionError, match=scene.row):
+            scene.judge(rules)
 
 
-def test_wrong_epoch_files_alert_until_a_new_epoch_or_a_resync_repairs_them(operator, namespace, prometheus, tmp_path):
+def test_wrong_epoch_files_alert_until_a_new_epoch_or_a_resync_repairs_them(operator, namespace, prometheus, tmp_path, story):
     zoo = ZkEnsemble(namespace, observers=1, resync=MANUAL).apply().wait()
     page, alert = Runbook(zoo, tmp_path), "EpochFileUnhealthy"
     prometheus.wait_silent(alert)
@@ -54,8 +68,8 @@ def test_wrong_epoch_files_alert_until_a_new_epoch_or_a_resync_repairs_them(oper
     voter, epoch = Volume(namespace, zoo.follower()), zoo.status()["epoch"]
     voter.shell("echo 0 > acceptedEpoch")
     assert pod_of(zoo, prometheus.wait_firing(alert)) == voter.pod
-    page.expect(alert, "zk status", "paused", "EpochFilesHealthy is false")
-    page.run(alert, "zk resume")
+    story.reach("epoch-file-in-a-pause", voter.pod)
+    page.run("Alerts about data", "zk resume")
     prometheus.wait_silent(alert)
     assert int(voter.shell("cat acceptedEpoch")) > epoch and "MemberResyncing" not in namespace.reasons("zoo")
 
@@ -63,13 +77,14 @@ def test_wrong_epoch_files_alert_until_a_new_epoch_or_a_resync_repairs_them(oper
     observer.shell("rm currentEpoch")
     assert pod_of(zoo, prometheus.wait_firing(alert)) == observer.pod
     zoo.wait_message("EpochFilesHealthy", "spec.resync.policy is Manual")
-    page.run(alert, "zk resync", POD=observer.pod)
+    page.run("Alerts about data", "zk resync", POD=observer.pod)
     zoo.wait_resynced(observer.pod)
     prometheus.wait_silent(alert)
     assert int(observer.shell("cat currentEpoch")) == zoo.status()["epoch"]
+    story.assert_pages_ended()
 
 
-def test_disks_that_fill_up_alert_until_the_user_grows_the_volumes(operator, namespace, prometheus, tmp_path):
+def test_disks_that_fill_up_alert_until_the_user_grows_the_volumes(operator, namespace, prometheus, tmp_path, story):
     zoo = ZkEnsemble(namespace).apply().wait()
     page, alerts = Runbook(zoo, tmp_path), ("DiskPressure", "WritesRefused")
     prometheus.wait_silent(*alerts)
@@ -79,12 +94,14 @@ def test_disks_that_fill_up_alert_until_the_user_grows_the_volumes(operator, nam
     volumes[0].fill(free_kib=5000)
     assert prometheus.wait_firing("DiskPressure")["ensemble"] == "zoo"
     assert not prometheus.firing("WritesRefused")
+    story.reach("disk-nearly-full", volumes[0].pod)
 
     # A leader hands over while another voter has room.
     volumes[0].empty()
     for volume in volumes:
         volume.fill(free_kib=1024)
     assert prometheus.wait_firing("WritesRefused")["resource"] == "disk"
+    story.reach("disks-full")
     with client(zoo.address()) as zk:
         with pytest.raises(SystemZookeeperError):
             zk.create("/more", b"data")
@@ -92,3 +109,74 @@ def test_disks_that_fill_up_alert_until_the_user_grows_the_volumes(operator, nam
         prometheus.wait_silent(*alerts)
         zk.create("/more", b"data")
     assert zoo.condition("StorageHealthy")["status"] == "True"
+    story.assert_pages_ended()
+
+
+def test_a_leader_with_wrong_data_heals_and_pages_no_person(operator, namespace, story):
+    """Fault: it raised "acknowledged writes may be lost", and no alert named its divergence."""
+    zoo = ZkEnsemble(namespace, config=NO_CHECK_OF_MEMORY).apply().wait_rolled_out()
+    leader = zoo.leader()
+    with client(f"{zoo.pods()[zoo.follower()]['status']['podIP']}:2181") as zk:
+        zk.create("/in-memory-a")
+        assert Volume(namespace, leader).corrupt_memory(b"in-memory-a", b"in-memory-b") > 0
+        zk.create_async("/in-memory-a")
+        story.reach("divergent-leader", leader)
+
+
+def test_a_member_that_ends_for_damaged_memory_alerts(operator, namespace, story):
+    zoo = ZkEnsemble(namespace).apply().wait_rolled_out()
+    pod = zoo.follower()
+    with client(zoo.address()) as zk:
+        zk.create("/a", b"a right value")
+    zoo.served_by(pod, "/a")
+    assert Volume(namespace, pod).corrupt_memory(b"a right value", b"a wrong value") > 0
+    story.reach("damaged-memory", pod)
+    assert zoo.served_by(pod, "/a") == b"a right value"
+
+
+def test_a_damaged_member_that_waits_for_a_person_pages(operator, namespace, story):
+    zoo = ZkEnsemble(namespace, resync=MANUAL).apply().wait_rolled_out()
+    with client(zoo.address()) as zk:
+        zk.create("/a")
+    with Volume(namespace, zoo.follower()).offline() as volume:
+        volume.shell("truncate --size=10 snapshot.* log.*")
+    story.reach("damage-under-manual", volume.pod)
+    obey(zoo, "resync")
+    wait_healed(zoo)
+    story.assert_pages_ended()
+
+
+@WATCHES_NODES
+def test_a_reboot_of_the_leaders_node_alerts_no_person(operator, namespace, story):
+    zoo = ZkEnsemble(namespace).apply().wait_rolled_out()
+    node = zoo.pods()[zoo.leader()]["spec"]["nodeName"]
+    with nodes_lost(node):
+        wait_until(lambda: not node_is_ready(node), 60, f"{node} is not ready", pause_s=1)
+        zoo.wait_reason("Ready", "NodeLost")
+    story.reach("reboot")
+
+
+@pytest.mark.timeout(600)
+def test_full_memory_and_a_deleted_claim_of_the_only_voter_page(operator, namespace, story):
+    zoo = ZkEnsemble(namespace, replicas=1, storage={"size": "512Mi"}, resources={"limits": {"memory": "128Mi"}}).apply().wait_rolled_out()
+    with client(zoo.address()) as zk, pytest.raises(SystemZookeeperError):
+        for _ in range(128):
+            zk.create("/large", bytes(1_000_000), sequence=True)
+    story.reach("memory-full")
+    obey(zoo, "memory")
+    zoo.wait_rolled_out()
+    namespace.kubectl("delete", "pvc", "--all", "--wait=false")
+    story.reach("only-claim-deleted")
+    obey(zoo, "replicas")
+    wait_healed(zoo)
+    story.assert_pages_ended()
+
+
+def test_a_first_install_with_a_wrong_class_names_it(operator, namespace, story):
+    ZkEnsemble(namespace, storage={"storageClassName": "standrad"}).apply()
+    story.reach("first-class")
+
+
+def test_a_first_install_with_a_missing_secret_names_it(operator, namespace, story):
+    ZkEnsemble(namespace, tls={"client": {"secretName": "missing"}}).apply()
+    story.reach("first-secret")

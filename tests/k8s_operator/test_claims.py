@@ -106,7 +106,7 @@ def test_a_restore_that_finds_old_data_says_that_it_restored_nothing(operator, n
     operator.stop()
     operator.start()
     zoo.apply(rollout={"settleSeconds": 1}).wait_rolled_out()
-    assert f"Restored is false: {message}" in namespace.zk("status", "zoo")
+    assert message[1:] in namespace.zk("status", "zoo")
     zoo.delete()
     namespace.kubectl("delete", "pvc", "--all")
     zoo.apply()

@@ -7,6 +7,7 @@ from zkharness.clients import client
 from zkharness.kubernetes import Namespace, machine
 from zkharness.operators import Operator
 from zkharness.resources import ZkEnsemble
+from zkharness.runbook import Runbook
 from zkharness.servers import wait_until
 from zkharness.velero import restore_objects, saved_objects
 from zkharness.volumes import Volume
@@ -88,7 +89,7 @@ def test_a_restore_of_all_objects_into_another_namespace_never_dials_the_origina
             wait_until(lambda: restored.get("/zookeeper/config")[0].count(drill.name.encode()) == 3, 60, "its own host names", pause_s=0.5)
 
 
-def test_volumes_that_all_went_back_degrade_the_ensemble_until_the_user_acknowledges_it(operator, namespace):
+def test_volumes_that_all_went_back_degrade_the_ensemble_until_the_user_acknowledges_it(operator, namespace, story):
     """Fault: acknowledged writes were lost, and the status said `Ready` and nothing else."""
     zoo = ZkEnsemble(namespace).apply().wait_rolled_out()
     volumes = volumes_of(zoo)
@@ -107,8 +108,10 @@ def test_volumes_that_all_went_back_degrade_the_ensemble_until_the_user_acknowle
         operator.start()
     message = zoo.wait_reason("Degraded", "WritesLost")
     committed = zoo.status()["lostWrites"]["committed"]
-    assert message.endswith(f"acknowledge-loss={committed}")
+    assert f"had committed {committed}" in message
     wait_until(lambda: "WritesLost" in namespace.reasons("zoo"), 30, "the event", pause_s=0.5)
     assert f'zk_ensemble_writes_lost{{namespace="{namespace.name}",ensemble="zoo"}} 1' in operator.get("/metrics")
-    zoo.annotate("acknowledge-loss", committed)
+    story.reach("volumes-went-back")
+    assert committed in Runbook(zoo, story.folder).run("Alerts about data", "zk acknowledge")
     zoo.wait_reason("Degraded", "AsExpected")
+    story.assert_pages_ended()

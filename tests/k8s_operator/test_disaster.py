@@ -49,7 +49,7 @@ def test_an_application_reads_its_nodes_after_its_namespace_was_deleted(crd, nam
 
 
 @pytest.mark.timeout(900)
-def test_a_time_is_restored_under_the_old_name(operator, namespace, tmp_path):
+def test_a_time_is_restored_under_the_old_name(operator, namespace, tmp_path, story):
     with S3(tmp_path, host_address()) as s3:
         reader, zoo = Reader(tmp_path, s3, namespace), ZkEnsemble(namespace)
         reader.follow("Backup and restore")
@@ -67,3 +67,4 @@ def test_a_time_is_restored_under_the_old_name(operator, namespace, tmp_path):
         assert "restored: " in reader.follow("Under the old name")
         assert {zoo.served_by(pod, "/precious") for pod in zoo.pods()} == {b"here"}
         zoo.wait("BackupHealthy")
+        story.reach("restore")

@@ -42,7 +42,7 @@ def end_leader(namespace, zoo, zk, end):
 
 
 @pytest.mark.slice
-def test_a_leader_hands_over_and_drains_when_it_is_deleted_evicted_or_its_node_is_emptied(operator, namespace):
+def test_a_leader_hands_over_and_drains_when_it_is_deleted_evicted_or_its_node_is_emptied(operator, namespace, story):
     """No other member can be evicted until the leader is back."""
     zoo = ZkEnsemble(namespace, "drained").apply().wait_rolled_out()
     nodes = {name: pod["spec"]["nodeName"] for name, pod in zoo.pods().items()}
@@ -57,6 +57,7 @@ def test_a_leader_hands_over_and_drains_when_it_is_deleted_evicted_or_its_node_i
                 drain_node(nodes[other], zoo, limit_s=8)
             assert zk.exists("/"), "two members serve"
     zoo.wait_rolled_out()
+    story.reach("drain")
 
 
 def test_two_drains_in_turn_do_not_wait_for_dns(operator, namespace):
@@ -92,7 +93,7 @@ def test_five_voters_allow_one_eviction_at_a_time(operator, namespace):
     namespace.zk("drain", "zoo", second)
 
 
-def test_a_member_that_cannot_drain_is_killed_in_time_and_that_is_told(operator, namespace):
+def test_a_member_that_cannot_drain_is_killed_in_time_and_that_is_told(operator, namespace, story):
     zoo = ZkEnsemble(namespace, rollout={"drainSeconds": 5}).apply().wait_rolled_out()
     name = zoo.follower()
     pod = zoo.pods()[name]
@@ -105,3 +106,4 @@ def test_a_member_that_cannot_drain_is_killed_in_time_and_that_is_told(operator,
         wait_until(lambda: "DrainOverran" in namespace.reasons("zoo"), 30, "an event on the resource", pause_s=0.5)
         zoo.wait_rolled_out()
     assert_nothing_lost(zoo.address(), [writer.history for writer in writers])
+    story.reach("drain-overruns")

@@ -8,7 +8,7 @@ import pytest
 from kazoo.exceptions import NoNodeError
 from zkharness.clients import client
 from zkharness.divergence import a_write, make_divergent
-from zkharness.resources import LONG_MEMORY, ZkEnsemble, member_id
+from zkharness.resources import LONG_MEMORY, ZkEnsemble
 from zkharness.servers import wait_until
 from zkharness.volumes import NO_CHECK_OF_MEMORY, Volume
 from zkharness.writers import assert_nothing_lost, wait_writes, writing
@@ -22,7 +22,7 @@ def an_end_of_a_session(address):
 
 
 @pytest.mark.slice
-def test_a_member_that_lacks_a_write_is_found_and_takes_over_the_leaders_data(operator, namespace):
+def test_a_member_that_lacks_a_write_is_found_and_takes_over_the_leaders_data(operator, namespace, story):
     """Risk: a member that differs and goes on serving, because every file of it is in order."""
     zoo = ZkEnsemble(namespace, config=LONG_MEMORY).apply().wait_rolled_out()
     with writing(zoo.address(), 2) as writers:
@@ -34,6 +34,7 @@ def test_a_member_that_lacks_a_write_is_found_and_takes_over_the_leaders_data(op
     counted = f'zk_ensemble_resyncs_total{{namespace="{namespace.name}",ensemble="zoo",result="done"}} 1'
     wait_until(lambda: counted in operator.get("/metrics"), 30, counted, pause_s=0.5)
     assert_nothing_lost(zoo.address(), [writer.history for writer in writers])
+    story.reach("divergent-follower", volume.pod)
 
 
 def test_a_node_that_outlived_its_session_at_one_member_is_found(operator, namespace):
@@ -68,7 +69,7 @@ def test_a_member_that_diverges_leaves_the_service_within_two_seconds_while_anot
         print(f"{wrong.pod} left the Service after {seconds:.2f} s")
         assert seconds < 2
         assert len(behind_the_service(zoo)) == 3
-        zoo.wait_message("MembersConsistent", f"resync zoo {member_id(wrong.pod)}")
+        zoo.wait_message("MembersConsistent", f"resync zoo {wrong.pod}")
 
 
 def test_a_fenced_member_resyncs_before_it_serves_again_while_another_is_down(operator, namespace):
@@ -104,13 +105,13 @@ def test_a_wrong_member_gets_no_clients_and_no_majority_while_the_right_one_is_d
             right_is_down.enter_context(right.offline())
             with wrong.offline():
                 assert wrong.drop(first) > 0
-        zoo.wait_message("MembersConsistent", "take no clients")
+        zoo.wait_message("MembersConsistent", "no clients until")
         wait_until(lambda: zoo.pods()[lagging.pod]["status"]["phase"] == "Running", 60, "the lagging member runs", pause_s=0.5)
         # Several elections and passes of the operator.
         for _ in range(15):
             assert behind_the_service(zoo) == []
             time.sleep(1)
-    zoo.wait_message("MembersConsistent", f"resync zoo {member_id(wrong.pod)}")
+    zoo.wait_message("MembersConsistent", f"resync zoo {wrong.pod}")
     wait_until(lambda: behind_the_service(zoo) == [lagging.pod, right.pod], 60, "the right members serve", pause_s=0.5)
     assert "error: the status calls" in namespace.zk("check", "zoo", wrong.pod, code=1)
     assert re.search(rf"/lost .*\n +{wrong.pod} +missing", namespace.zk("diff", "zoo", code=1))
@@ -131,18 +132,19 @@ def test_a_wrong_member_gets_no_clients_and_no_majority_while_the_right_one_is_d
         ": > currentEpoch",
     ],
 )
-def test_an_epoch_file_that_is_not_what_it_should_be_is_told_of_and_written_anew(operator, namespace, damage):
+def test_an_epoch_file_that_is_not_what_it_should_be_is_told_of_and_written_anew(operator, namespace, damage, story):
     """Risk: a file that is not read until the next start, which then fails or votes as if it had forgotten."""
     zoo = ZkEnsemble(namespace).apply().wait_rolled_out()
     pod = zoo.follower()
     with writing(zoo.address(), 1) as writers:
         Volume(namespace, pod).shell(damage)
         message = zoo.wait_reason("EpochFilesHealthy", "EpochFileUnhealthy", timeout_s=30)
-        assert f"member {member_id(pod)}: " in message, message
+        assert f"{pod}: " in message, message
         wait_until(lambda: zoo.condition("EpochFilesHealthy")["status"] == "True", 120, "epoch files in order", pause_s=0.5)
         zoo.wait_rolled_out()
     assert "EpochFileUnhealthy" in namespace.reasons("zoo")
     assert_nothing_lost(zoo.address(), [writer.history for writer in writers])
+    story.reach("wrong-epoch-file", pod)
 
 
 @pytest.mark.parametrize("damage", ["echo 0 > acceptedEpoch", "rm acceptedEpoch currentEpoch"])

@@ -1,12 +1,10 @@
 """`spec.hibernate` stops an ensemble, and keeps all that it needs to go on."""
 
-import time
 
 import pytest
 from zkharness.agents import VOLUME
 from zkharness.incidents import assert_serves_before_dns_knows
 from zkharness.kubernetes import host_address, secret
-from zkharness.prometheus import Prometheus
 from zkharness.resources import ZkEnsemble
 from zkharness.s3 import KEYS, S3
 from zkharness.servers import wait_until
@@ -22,13 +20,12 @@ def stops(namespace):
 
 
 @pytest.mark.timeout(600)
-def test_a_hibernating_ensemble_fires_no_alert_and_wakes_with_all_writes(operator, namespace, tmp_path):
+def test_a_hibernating_ensemble_fires_no_alert_and_wakes_with_all_writes(operator, namespace, story):
     namespace.apply({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "backups"}, "spec": CLAIM})
     zoo = ZkEnsemble(namespace, observers=1, backup=VOLUME).apply().wait_rolled_out().wait("BackupHealthy")
     assert "done" in namespace.zk("lead", "zoo", "zoo-2", "--wait")
     address, agent = zoo.address(), next(name for name in namespace.list("pods") if name.startswith("zoo-backup"))
-    with Prometheus(operator, tmp_path) as prometheus, writing(address, 1, outage=True) as writers:
-        prometheus.wait_silent("QuorumLost")
+    with writing(address, 1, outage=True) as writers:
         with namespace.last_words(agent) as lines:
             zoo.apply(hibernate=True)
         assert any("last copy done" in line for line in lines), lines
@@ -37,15 +34,13 @@ def test_a_hibernating_ensemble_fires_no_alert_and_wakes_with_all_writes(operato
         assert not namespace.list("pods") and "hibernated" in namespace.zk("status", "zoo")
         times = stops(namespace)
         assert times[agent] <= times["zoo-observer-0"] <= min(times["zoo-1"], times["zoo-2"]) and times["zoo-2"] <= times["zoo-0"], times
-        # Longer than the rules of this Prometheus wait.
-        time.sleep(8)
-        assert prometheus.query('zk_ensemble_rollout_phase{phase="Hibernating"} == 1')
-        assert prometheus.query('ALERTS{ensemble="zoo"}') == []
+        story.reach("hibernation")
         assert_serves_before_dns_knows(zoo.apply(hibernate=None))
         zoo.wait_rolled_out().wait("BackupHealthy")
         wait_writes(writers)
     assert (zoo.address(), zoo.restarted(), zoo.condition("Degraded")["status"]) == (address, [], "False")
     assert_nothing_lost(address, [writer.history for writer in writers])
+    story.reach("waking")
 
 
 @pytest.mark.timeout(600)

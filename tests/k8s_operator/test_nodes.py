@@ -55,7 +55,7 @@ def test_a_node_that_is_gone_for_good_during_a_restart_costs_no_member(operator,
 
 
 @WATCHES_NODES
-def test_a_lost_node_is_named_at_once_and_one_command_replaces_its_member(operator, namespace):
+def test_a_lost_node_is_named_at_once_and_one_command_replaces_its_member(operator, namespace, story):
     """Fault: both waited for the five minutes for which Kubernetes keeps the pods of a lost node."""
     zoo = ZkEnsemble(namespace, config=CONFIG).apply().wait_rolled_out()
     pod = zoo.follower()
@@ -65,6 +65,7 @@ def test_a_lost_node_is_named_at_once_and_one_command_replaces_its_member(operat
         with timed("from the node that is not ready to its name in the status", 30):
             wait_until(lambda: any(node in problem["message"] + problem.get("detail", "") for problem in zoo.status().get("problems", [])), 30, "the node is named", pause_s=0.3)
         wait_shown(zoo, node)
+        story.reach("one-lost-node", pod)
         with timed("from the command to health", 120):
             obey(zoo, f"replace zoo {pod}")
             wait_healed(zoo, 120)

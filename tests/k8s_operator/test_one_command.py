@@ -6,7 +6,7 @@ import time
 
 import pytest
 from zkharness.clients import client
-from zkharness.incidents import obey, timed, wait_healed, wait_shown
+from zkharness.incidents import discard_kept, obey, timed, wait_healed, wait_shown
 from zkharness.kubernetes import nodes_lost
 from zkharness.operators import WATCHES_NODES
 from zkharness.resources import LONG_MEMORY, ZkEnsemble
@@ -42,7 +42,7 @@ def test_an_ensemble_that_is_deleted_without_its_objects_and_restored_adopts_the
 
 
 @pytest.mark.timeout(600)
-def test_a_restore_by_velero_takes_no_command_and_restarts_no_member(operator, namespace):
+def test_a_restore_by_velero_takes_no_command_and_restarts_no_member(operator, namespace, story):
     """Fault: only the status knew that the members had reloaded a setting, so all of them restarted."""
     zoo = ZkEnsemble(namespace).apply().wait_rolled_out()
     zoo.apply(config={"maxCnxns": "321"}).wait_rolled_out()
@@ -63,6 +63,7 @@ def test_a_restore_by_velero_takes_no_command_and_restarts_no_member(operator, n
         zk.create("/restored")
     assert "3/3 restarted" in namespace.zk("restart", "zoo", "--wait", timeout_s=180)
     assert_nothing_lost(zoo.address(), [writer.history for writer in before])
+    story.reach("restore-by-velero")
 
 
 @pytest.mark.timeout(600)
@@ -100,7 +101,7 @@ def test_disks_that_refuse_writes_get_their_new_pods_at_once(operator, namespace
 
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("has_record", [True, False], ids=["the-third-is-complete", "that-is-unknown"])
-def test_two_damaged_volumes(operator, namespace, has_record):
+def test_two_damaged_volumes(operator, namespace, has_record, story):
     zoo = ZkEnsemble(namespace, config=LONG_MEMORY).apply().wait_rolled_out()
     leader = zoo.leader()
     damaged = [Volume(namespace, pod) for pod in sorted(zoo.pods()) if pod != leader]
@@ -111,18 +112,21 @@ def test_two_damaged_volumes(operator, namespace, has_record):
                 stack.enter_context(volume.offline())
                 volume.shell("printf '\\377' | dd of=$(ls log.* | head -1) bs=1 seek=40 conv=notrunc" + ("" if has_record else "; rm promises*"))
         if not has_record:
+            story.reach("two-damaged-volumes")
             assert "its files stay on its volume" in obey(zoo, f"recover zoo {leader}")
+            discard_kept(zoo)
         wait_healed(zoo)
     assert_nothing_lost(zoo.address(), [writer.history for writer in writers])
     # A member that mends its log from the third keeps the old file in damaged-ZXID.
     kept = [volume.shell("ls ../kept-*/log.* ../quarantine-*/log.* ../damaged-*/log.* || true") for volume in damaged]
     assert all(kept), kept
+    story.assert_pages_ended()
 
 
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("are_zones", [False, True], ids=["nodes", "zones"])
 @WATCHES_NODES
-def test_two_lost_nodes_take_one_command(operator, namespace, are_zones):
+def test_two_lost_nodes_take_one_command(operator, namespace, are_zones, story):
     """Faults: the user deleted the nodes, two claims and two pods before the recovery. If each node was a zone, the recovery never ended."""
     spread = {"topologyKey": "kubernetes.io/hostname", "maxSkew": 1, "minDomains": 3, "whenUnsatisfiable": "DoNotSchedule"}
     zoo = ZkEnsemble(namespace, **({"podTemplate": {"topologySpreadConstraints": [spread]}} if are_zones else {})).apply().wait_rolled_out()
@@ -131,6 +135,7 @@ def test_two_lost_nodes_take_one_command(operator, namespace, are_zones):
     assert len(nodes - {pods[leader]["spec"]["nodeName"]}) == 2
     lost = [namespace.get("pvc", f"data-{name}")["spec"]["volumeName"] for name in pods if name != leader]
     with writing(zoo.member_addresses(), 1, outage=True) as writers, nodes_lost(*nodes):
+        story.reach("two-lost-nodes")
         printed = obey(zoo, f"recover zoo {leader}")
         assert all(part in printed for part in ["its claims are deleted", *lost]), printed
         if are_zones:
@@ -141,6 +146,7 @@ def test_two_lost_nodes_take_one_command(operator, namespace, are_zones):
         kept = [namespace.get("pv", name) for name in lost]
         assert {(volume["spec"]["persistentVolumeReclaimPolicy"], volume["status"]["phase"]) for volume in kept} == {("Retain", "Released")}
     assert_nothing_lost(zoo.address(), [writer.history for writer in writers])
+    story.assert_pages_ended()
 
 
 @pytest.mark.timeout(600)
@@ -169,7 +175,7 @@ def test_volumes_that_cannot_be_mounted_take_one_command(operator, namespace, co
     assert_nothing_lost(zoo.address(), [writer.history for writer in writers])
 
 
-def test_members_that_all_differ_take_one_command_which_shows_the_evidence(operator, namespace):
+def test_members_that_all_differ_take_one_command_which_shows_the_evidence(operator, namespace, story):
     zoo = ZkEnsemble(namespace, config=LONG_MEMORY).apply().wait_rolled_out()
     with client(zoo.address()) as zk:
         zxids = [zk.create(path, include_data=True)[1].czxid for path in ("/first", "/second", "/third")]
@@ -179,7 +185,11 @@ def test_members_that_all_differ_take_one_command_which_shows_the_evidence(opera
         with contextlib.ExitStack() as stack:
             volumes = [stack.enter_context(Volume(namespace, pod).offline()) for pod in sorted(zoo.pods())]
             assert all(volume.drop(zxid) > 0 for volume, zxid in zip(volumes, zxids, strict=True))
+        story.reach("all-members-differ")
         printed = obey(zoo, " lead zoo ")
         assert all(part in printed for part in ("/first", "/second", "missing", "LOST", "Type the name")), printed
+        story.reach("history-kept")
+        discard_kept(zoo)
         wait_healed(zoo)
     assert_nothing_lost(zoo.address(), [writer.history for writer in writers])
+    story.assert_pages_ended()

@@ -15,7 +15,7 @@ def revisions(zoo):
 
 
 @pytest.mark.slice
-def test_a_restart_takes_the_leader_last_and_costs_writers_moments(operator, namespace):
+def test_a_restart_takes_the_leader_last_and_costs_writers_moments(operator, namespace, story):
     zoo = ZkEnsemble(namespace).apply().wait_rolled_out()
     last = member_id(zoo.leader())
     with writing(zoo.address(), 2) as writers:
@@ -26,6 +26,7 @@ def test_a_restart_takes_the_leader_last_and_costs_writers_moments(operator, nam
     assert_nothing_lost(zoo.address(), [writer.history for writer in writers])
     for name in zoo.pods():
         assert "FailedPreStopHook" not in namespace.reasons(name)
+    story.reach("rollout")
 
 
 def test_a_leader_that_is_lost_in_the_middle_changes_the_order_and_not_the_rules(operator, namespace):
@@ -44,7 +45,7 @@ def test_a_leader_that_is_lost_in_the_middle_changes_the_order_and_not_the_rules
     assert_nothing_lost(zoo.address(), [writer.history for writer in writers])
 
 
-def test_an_operator_killed_in_the_middle_goes_on_where_it_was(operator, namespace):
+def test_an_operator_killed_in_the_middle_goes_on_where_it_was(operator, namespace, story):
     """Risk: a new operator starts again with the first member, while the last restarted one is not back."""
     zoo = ZkEnsemble(namespace).apply().wait_rolled_out()
     with writing(zoo.address(), 2) as writers:
@@ -55,9 +56,10 @@ def test_an_operator_killed_in_the_middle_goes_on_where_it_was(operator, namespa
         zoo.wait_rolled_out()
     assert sorted(zoo.restarted()) == [1, 2, 3]
     assert_nothing_lost(zoo.address(), [writer.history for writer in writers])
+    story.reach("operator-restarts")
 
 
-def test_a_template_that_does_not_work_is_tried_on_one_member_and_thaws_when_it_is_corrected(operator, namespace):
+def test_a_template_that_does_not_work_is_tried_on_one_member_and_thaws_when_it_is_corrected(operator, namespace, story):
     zoo = ZkEnsemble(namespace).apply().wait_rolled_out()
     before = revisions(zoo)
     # The test deletes a second pod, so there is no quorum until the kubelet has started its successor.
@@ -67,6 +69,7 @@ def test_a_template_that_does_not_work_is_tried_on_one_member_and_thaws_when_it_
         assert "ImagePull" in message or "ErrImage" in message, message
         tried = zoo.restarted()
         assert len(tried) == 1
+        story.reach("wrong-image", f"zoo-{tried[0] - 1}")
         # A pod that is lost meanwhile comes back as it was: the StatefulSet holds the last template that worked.
         other = next(name for name in zoo.pods() if name != f"zoo-{tried[0] - 1}")
         uid = zoo.pods()[other]["metadata"]["uid"]
@@ -76,6 +79,7 @@ def test_a_template_that_does_not_work_is_tried_on_one_member_and_thaws_when_it_
         wait_until(lambda: zoo.status()["synced"] == 2, 60, "two members are in sync", pause_s=0.5)
         zoo.apply(image=None).wait_rolled_out()
     assert_nothing_lost(zoo.address(), [writer.history for writer in writers])
+    story.reach("wrong-image-undone")
 
 
 def test_a_sidecar_that_does_not_run_reaches_one_member(operator, namespace):
@@ -106,10 +110,11 @@ def test_a_budget_that_refuses_is_named_and_stalls_the_rollout(operator, namespa
     assert sorted(zoo.restarted()) == [1, 2, 3]
 
 
-def test_an_image_that_is_wrong_from_the_start_can_be_corrected(operator, namespace):
+def test_an_image_that_is_wrong_from_the_start_can_be_corrected(operator, namespace, story):
     """Risk: pods of the first template that are never replaced."""
     zoo = ZkEnsemble(namespace, image=NO_SUCH_IMAGE).apply()
     wait_until(lambda: len(zoo.pods()) == 3, 60, "the pods", pause_s=0.5)
+    story.reach("first-image")
     zoo.apply(image=None).wait()
 
 

@@ -26,7 +26,7 @@ from zkharness.servers import member_facts, wait_until
 from zkharness.volumes import VOLUMES, Volume
 
 NOT_RUN = {
-    'echo srvr | nc "$HOST" 2181': "only members without the operator raise that alert",
+    'kubectl zk acknowledge "$ENSEMBLE" -n "$NAMESPACE"': "test_clone.py runs it from the page",
     """kubectl logs "$POD" -n "$NAMESPACE" | grep 'sequential names'""": "tests/incidents/test_trust.py finds that line",
     'kubectl top pod -l "app.kubernetes.io/instance=$ENSEMBLE" -n "$NAMESPACE"': "the test cluster has no metrics server",
     "kubectl top pod -n zk-operator": "the test cluster has no metrics server",
@@ -110,7 +110,7 @@ def a_node_is_lost(site):
         start_on(zoo, first, first, second)
         keep(start_on(majority, doomed, doomed, second))
         keep(zoo)
-        page.expect("VotersNotSpread", "zk status", "VotersSpread is false", f"node {first} has the voters keeper-0, keeper-1")
+        page.expect("Runbook", "zk status", f"Node {first} has the voters keeper-0 and keeper-1")
         page.run("VotersNotSpread", "zk move", POD="keeper-1")
         zoo.wait("VotersSpread", WAIT_S).wait()
         assert zoo.pods()["keeper-1"]["spec"]["nodeName"] == doomed
@@ -119,7 +119,7 @@ def a_node_is_lost(site):
             wait_state(zoo, "keeper-1", "not answering")
             page.run("MemberUnreachable", "delete node", NODE=doomed)
             wait_state(zoo, "keeper-1", "its volume is lost")
-            page.expect("MemberUnreachable", "describe pod", "Pending", POD="keeper-1")
+            page.expect("Runbook", "describe pod", "Pending", POD="keeper-1")
             page.expect("QuorumAtRisk", "get events", "FailedScheduling", POD="keeper-1")
             page.run("MemberUnreachable", 'replace "$ENSEMBLE" "$POD"', POD="keeper-1")
             recover(majority, its_page)
@@ -134,7 +134,7 @@ def recover(zoo, page):
     lost = ("keeper-0", "keeper-1")
     for pod in lost:
         wait_state(zoo, pod, "its volume is lost")
-    page.expect("QuorumLost", "zk status", "not serving", f"kubectl zk -n {zoo.namespace.name} recover keeper keeper-2")
+    page.expect("Runbook", "zk status", "not serving", f"kubectl zk -n {zoo.namespace.name} recover keeper keeper-2")
     page.expect("QuorumLost", "get pods", "Pending", "Running")
     page.run("MemberUnreachable", 'replace "$ENSEMBLE" "$POD"', POD=lost[0])
     until(lambda: any("no member that answers leads" in request.get("message", "") for request in zoo.status().get("requests", [])), "replace waits for a leader")
@@ -156,7 +156,7 @@ def members_do_not_trust_each_other(site, uses, path):
         zoo.namespace.kubectl("delete", "pod", *zoo.pods())
         until(lambda: [pod["status"]["phase"] for pod in zoo.pods().values()] == ["Running"] * 3, "the new pods run")
         wait_reason(zoo, "Available", "NoLeader")
-        until(lambda: "certificate" in page.run("QuorumLost", "--tail", POD="keeper-2"), "the log names the cause")
+        until(lambda: "certificate" in page.run("Runbook", "--tail", POD="keeper-2"), "the log names the cause")
         page.run("QuorumLost", f'"{path}"')
         assert_kept(zoo)
 
@@ -175,33 +175,30 @@ def no_majority_agrees(site):
             volumes = [stack.enter_context(Volume(zoo.namespace, pod).offline()) for pod in (wrong, right, last)]
             for volume, zxid in zip(volumes, zxids, strict=True):
                 assert volume.drop(zxid) > 0
-        page.run("EpochFileUnhealthy", "zk resume")
+        page.run("Alerts about data", "zk resume")
         for pod in (wrong, right, last):
             wait_state(zoo, pod, "in doubt")
-        page.expect("DigestMismatch", "zk status", "until other members confirm their data")
-        page.expect("DigestMismatch", "grep", "zxid=", POD=wrong)
-        page.expect("MembersDivergent", "zk check", "digest mismatch", POD=wrong, code=1)
+        page.expect("Runbook", "zk status", "until other members confirm their data")
+        page.expect("Alerts about data", "zk check", "digest mismatch", POD=wrong, code=1)
         page.expect("Runbook", "describe zke", "DataInDoubt", "Events:")
         with tarfile.open(page.folder / page.run("Runbook", "zk report").strip()) as report:
             assert any(name.endswith(f"members/{wrong}/log.txt") for name in report.getnames())
-        page.expect("DigestMismatch", "zk diff", "/kept", "missing", right, code=1)
-        page.expect("DigestMismatch", "zk lead", "/kept", "LOST", POD=right, stdin="keeper\n")
+        page.expect("Alerts about data", 'diff "$ENSEMBLE" -n', "/kept", "missing", right, code=1)
+        page.expect("Alerts about data", "zk lead", "/kept", "LOST", POD=right, stdin="keeper\n")
         until(lambda: zoo.status()["synced"] == 3, "all members are synced")
         zoo.wait_reason("Degraded", "HistoryKept", timeout_s=WAIT_S)
-        page.expect("HistoryKept", "zk aside", "kept-", "only copy")
-        page.expect("HistoryKept", "zk diff", "/dropped", f"{wrong}/kept-", code=1)
+        page.expect("Alerts about data", "zk aside", "kept-", "only copy")
+        page.expect("Alerts about data", "--kept", "/dropped", f"{wrong}/kept-", code=1)
         assert_kept(zoo)
         with client(zoo.address()) as zk:
             assert not zk.exists("/dropped")
-        page.expect("MemberDiverged", "ls", "kept-", POD=wrong)
-        page.expect("WritesLost", "zk status", "degraded")
-        page.expect("FilesDamaged", "get pod", "NODE", POD=wrong)
-        page.expect("WritesCut", "zk discard", "cannot discard", POD=wrong, ITEM="version-2", code=1)
+        page.expect("Runbook", "zk status", "degraded")
+        page.expect("Alerts about data", "zk discard", "cannot discard", POD=wrong, ITEM="version-2", code=1)
         for pod, items in json.loads(zoo.namespace.zk("aside", zoo.name, "-o", "json")).items():
             for item in items:
-                page.expect("HistoryKept", "zk discard", "has deleted", POD=pod, ITEM=item["name"])
+                page.expect("Alerts about data", "zk discard", "has deleted", POD=pod, ITEM=item["name"])
         until(lambda: zoo.condition("Degraded")["reason"] != "HistoryKept", "no history is kept")
-        assert "kept-" not in page.run("MemberDiverged", "ls", POD=wrong)
+        assert "kept-" not in page.run("Alerts about data", "zk aside")
 
 
 def a_majority_is_damaged(site):
@@ -216,7 +213,7 @@ def a_majority_is_damaged(site):
                 volume.shell("rm promises*; echo five >acceptedEpoch")
         for pod in damaged:
             wait_state(zoo, pod, "data cannot be used")
-        page.run("EpochFileUnhealthy", "zk resume")
+        page.run("Alerts about data", "zk resume")
         page.run("QuorumLost", "zk recover", POD=survivor, stdin="keeper\n")
         assert_kept(zoo)
 
@@ -230,18 +227,18 @@ def members_restart(site):
         # If the old pod ends slowly, the rollout stalls once before that, and the new pod counts as progress.
         until(lambda: "fails at revision" in zoo.condition("Progressing")["message"], "the new template fails")
         wait_reason(zoo, "Progressing", "RolloutStalled")
-        page.expect("RolloutStalled", "zk status", "Progressing is false")
+        page.expect("Runbook", "zk status", "fails at revision")
         page.run("RolloutStalled", "apply", FILE=str(manifest))
         pod = zoo.wait(timeout_s=WAIT_S).follower()
         page.expect("DrainOverran", "get events", "RolloutStalled")
         zoo.kill(pod)
-        page.expect("MemberUnreachable", "--previous", "serving epoch=", POD=pod)
+        page.expect("Runbook", "--previous", "serving epoch=", POD=pod)
         for section, part in (("SplitLeader", "delete pod"), ("VotersNotSpread", "zk drain")):
             until(lambda: all(member["state"].startswith("in sync") for member in zoo.status()["members"]), "all members are in sync")
             pod, epoch = zoo.leader(), zoo.status()["epoch"]
             page.run(section, part, POD=pod)
             until(lambda epoch=epoch: zoo.status().get("epoch", 0) > epoch, "a new leader")
-        page.expect("SplitLeader", "zk why", "cause: keeper-")
+        page.expect("QuorumLost", "zk why", "cause: keeper-")
         assert_kept(zoo)
 
 
@@ -251,7 +248,7 @@ def the_memory_is_full(site):
             for _ in range(128):
                 zk.create("/large", bytes(1_000_000), sequence=True)
         wait_reason(zoo, "MemoryHealthy", "MemoryFull")
-        page.expect("WritesRefused", "zk status", "refuses new data", "memory for data")
+        page.expect("Runbook", "zk status", "refuses new data", "memory for data")
         page.expect("MemoryWillFill", "zk du", "/large")
         limits = [{"type": "Container", "max": {"memory": "200Mi"}}]
         zoo.namespace.apply({"apiVersion": "v1", "kind": "LimitRange", "metadata": {"name": "small"}, "spec": {"limits": limits}})
@@ -269,7 +266,7 @@ def a_disk_fills_and_a_backup_is_damaged(site):
     with site.ensemble("disk", replicas=1, backup=VOLUME, networkPolicy={"enabled": True}) as (zoo, page):
         zoo.namespace.apply(claim("backups"))
         keep(zoo.apply())
-        page.expect("EnsembleUnreachable", "exec", '"synced": true', POD="keeper-0")
+        page.expect("EnsembleUnreachable", "zk why", "keeper-0")
         page.expect("EnsembleUnreachable", "networkpolicy", zoo.namespace.name)
         with client(zoo.address()):
             page.expect("OutstandingRequests", "zk top", "READS/S")

@@ -21,7 +21,7 @@ def scale(zoo, replicas):
 @pytest.mark.parametrize(
     "sizes", [pytest.param((1, 3, 1), marks=pytest.mark.oldest), (3, 5, 3, 5, 3), (1, 3, 5, 3, 1)], ids=lambda sizes: "-".join(map(str, sizes))
 )
-def test_members_come_and_go_while_clients_write(operator, namespace, sizes):
+def test_members_come_and_go_while_clients_write(operator, namespace, sizes, story):
     """Traps: members that begin as voters without data, pods that are gone before they have left the configuration, and volumes
     of earlier days, whose configuration gives their members a vote, and whose data is old."""
     zoo = ZkEnsemble(namespace, replicas=sizes[0]).apply().wait_rolled_out()
@@ -30,6 +30,7 @@ def test_members_come_and_go_while_clients_write(operator, namespace, sizes):
             scale(zoo, replicas)
     assert sorted(namespace.list("pvc")) == [f"data-zoo-{ordinal}" for ordinal in range(max(sizes))]
     assert_nothing_lost(zoo.address(), [writer.history for writer in writers])
+    story.reach("scaling")
 
 
 def test_all_pods_deleted_at_once_come_back_with_everything(operator, namespace):
@@ -84,7 +85,7 @@ def test_the_last_copy_is_recovered_after_the_resource_was_made_again(operator, 
     wait_until(lambda: not namespace.list("statefulset,pod", "-l", "app.kubernetes.io/instance=zoo"), 60, "nothing runs", pause_s=0.5)
     namespace.kubectl("delete", "pvc", "data-zoo-0", "data-zoo-1")
     zoo.apply()
-    wait_until(lambda: " recover zoo 3`" in zoo.condition("Progressing")["message"], 120, "the way out is named", pause_s=0.5)
+    wait_until(lambda: " recover zoo zoo-2`" in zoo.condition("Progressing")["message"], 120, "the way out is named", pause_s=0.5)
     expiry = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(time.time() + 1800))
     zoo.annotate("recover", f"3@{expiry}")
     zoo.wait_rolled_out()

@@ -2,7 +2,7 @@
 
 import pytest
 from zkharness.kubernetes import machine
-from zkharness.resources import ZkEnsemble, member_id
+from zkharness.resources import ZkEnsemble
 from zkharness.servers import wait_until
 from zkharness.volumes import Volume
 from zkharness.writers import assert_nothing_lost, wait_writes, writing
@@ -13,7 +13,7 @@ def capacities(namespace):
 
 
 @pytest.mark.oldest
-def test_volumes_grow_in_use_when_the_resource_asks_for_more(operator, namespace):
+def test_volumes_grow_in_use_when_the_resource_asks_for_more(operator, namespace, story):
     zoo = ZkEnsemble(namespace, replicas=1).apply().wait_rolled_out()
     before = zoo.pods()["zoo-0"]["metadata"]["uid"]
     zoo.apply(storage={"size": "192Mi"})
@@ -21,6 +21,7 @@ def test_volumes_grow_in_use_when_the_resource_asks_for_more(operator, namespace
     zoo.wait_rolled_out()
     assert zoo.pods()["zoo-0"]["metadata"]["uid"] == before, "no member was restarted for it"
     assert "VolumeGrowing" in namespace.reasons("zoo")
+    story.reach("volumes-grow")
 
 
 def test_a_size_that_no_volume_gets_is_told_of_and_can_be_taken_back(operator, namespace):
@@ -37,10 +38,11 @@ def test_a_size_that_no_volume_gets_is_told_of_and_can_be_taken_back(operator, n
         zoo.apply(storage={"size": "64Mi"})
 
 
-def test_an_ensemble_whose_first_volumes_are_too_large_begins_with_smaller_ones(operator, namespace):
+def test_an_ensemble_whose_first_volumes_are_too_large_begins_with_smaller_ones(operator, namespace, story):
     """Risk: the API server refuses every change of a claim that has no volume."""
     zoo = ZkEnsemble(namespace, replicas=1, storage={"size": "100000Ti"}).apply()
     wait_until(lambda: namespace.list("pvc") and zoo.status().get("volumes"), 60, "the claim is there", pause_s=0.5)
+    story.reach("first-size")
     zoo.apply(storage={"size": "128Mi"}).wait()
     assert capacities(namespace) == {"data-zoo-0": "128Mi"}
 
@@ -49,7 +51,7 @@ def test_a_class_that_does_not_let_volumes_grow_is_told_of_and_keeps_nothing_els
     zoo = ZkEnsemble(namespace, replicas=1, storage={"storageClassName": "fixed"}).apply().wait_rolled_out()
     zoo.apply(storage={"size": "192Mi"}, config={"snapCount": "5000"})
     message = zoo.wait_reason("StorageHealthy", "ExpansionNotSupported")
-    assert "members [1]" in message, message
+    assert "zoo-0" in message, message
     wait_until(lambda: zoo.restarted() == [1], 60, "the rollout goes on", pause_s=0.5)
     assert capacities(namespace) == {"data-zoo-0": "128Mi"}
 
@@ -60,7 +62,7 @@ def test_volumes_for_logs_that_cannot_grow_are_told_of_for_as_long_as_they_canno
     zoo = ZkEnsemble(namespace, replicas=1, storage={"log": log}).apply().wait_rolled_out()
     zoo.apply(storage={"log": {"size": "192Mi"}})
     message = zoo.wait_reason("StorageHealthy", "ExpansionNotSupported")
-    assert "members [1]" in message, message
+    assert "zoo-0" in message, message
     assert capacities(namespace) == {"data-zoo-0": "128Mi", "log-zoo-0": "128Mi"}
 
 
@@ -112,7 +114,7 @@ def test_a_leader_whose_disk_is_full_and_cannot_grow_hands_over_and_comes_back_w
     volume = Volume(namespace, leader)
     with writing(zoo.address(), 1) as writers:
         volume.fill(free_kib=512)
-        assert f"member {member_id(leader)} " in zoo.wait_reason("StorageHealthy", "DiskPressure")
+        assert f"{leader} " in zoo.wait_reason("StorageHealthy", "DiskPressure")
         wait_until(lambda: zoo.leader() not in (None, leader), 90, "another one leads", pause_s=0.5)
         wait_writes(writers, 100)
         assert {"DiskPressure", "MemberPurged"} <= set(namespace.reasons("zoo"))

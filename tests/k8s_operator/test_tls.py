@@ -81,7 +81,7 @@ def test_a_running_ensemble_comes_to_tls_while_clients_write(operator, namespace
     assert not any(answers_plain(pod) for pod in pods)
 
 
-def test_a_certificate_for_another_ensemble_is_named_and_its_replacement_is_enough(operator, namespace, tmp_path):
+def test_a_certificate_for_another_ensemble_is_named_and_its_replacement_is_enough(operator, namespace, tmp_path, story):
     """Fault: a new ensemble with the Secret of an old one did not start, and only the logs of its members had the cause."""
     authority = Authority(tmp_path)
 
@@ -92,6 +92,6 @@ def test_a_certificate_for_another_ensemble_is_named_and_its_replacement_is_enou
     issue("old")
     zoo = ZkEnsemble(namespace, tls={"quorum": {"secretName": SECRET}}).apply()
     assert "is not for zoo-" in zoo.wait_reason("Degraded", "HandshakeFailed")
-    assert "is not for zoo-" in namespace.zk("status", "zoo")
+    story.reach("first-certificate")
     issue("zoo")
     assert zoo.wait_rolled_out().condition("Degraded")["status"] == "False"

@@ -31,17 +31,18 @@ def lose_one(zoo, volume):
 
 
 @pytest.mark.oldest
-def test_a_member_whose_log_has_a_gap_takes_over_the_leaders_data(operator, namespace):
+def test_a_member_whose_log_has_a_gap_takes_over_the_leaders_data(operator, namespace, story):
     """Risk: a process that ends and is started again for ever, and that takes no request."""
     zoo = ZkEnsemble(namespace, config=LONG_MEMORY).apply().wait_rolled_out()
     volume = Volume(namespace, zoo.follower())
     with writing(zoo.address(), 2) as writers:
         lose_one(zoo, volume)
         message = zoo.wait_reason("EpochFilesHealthy", "DataUnusable")
-        assert f"member {member_id(volume.pod)}: its data cannot be used: history has a gap" in message, message
+        assert f"{volume.pod}: its data cannot be used: history has a gap" in message, message
         zoo.wait_resynced(volume.pod)
     assert zoo.served_by(volume.pod, "/lost") == b"later" and "quarantine" in volume.shell("ls ..")
     assert_nothing_lost(zoo.address(), [writer.history for writer in writers])
+    story.reach("damaged-log", volume.pod)
 
 
 def test_whatever_keeps_a_member_from_using_its_volume_ends_with_the_leaders_data(operator, namespace):

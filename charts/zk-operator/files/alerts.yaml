@@ -1,31 +1,193 @@
-# The alerts of ZkEnsemble, as a Prometheus rule file. The chart wraps it in a PrometheusRule. docs/runbook.md explains each alert.
-# FilesDamaged, WritesCut, HistoryUnconfirmed, HighFsyncTime, OutstandingRequests, SequenceRunsOut and CertificateExpires use the metrics of the servers. All others use those of the operator.
+# The alerts of ZkEnsemble, as a Prometheus rule file. docs/runbook.md explains each alert.
+# Give the targets of each ensemble their own value of the label `ensemble`. The PodMonitors of chart and operator do that.
+# The order matters: a rule sees the results of those before it, so one cause pages once.
 groups:
   - name: zkensemble
     rules:
-      # --- The data ---
-      - alert: MembersDivergent
-        expr: max by (namespace, ensemble) (zk_ensemble_divergent_members) > 0
+      # An operator that has had time to look at all ensembles. If it does not report an ensemble, that ensemble is deleted.
+      - record: zkensemble:operator_settled
+        expr: max(leader_election_master_status{name="zk-operator"} == 1 and leader_election_master_status offset 2m == 1)
+
+      # The firing alerts of ensembles whose operator has gone. They go on, for at most a day after its last report.
+      - record: zkensemble:held
+        expr: |
+          max by (alertname, namespace, ensemble, member, pod, resource) (ALERTS{alertstate="firing", ensemble!=""})
+          and on (namespace, ensemble) last_over_time(zk_ensemble_rollout_phase{phase="Complete"}[1d])
+          unless on (namespace, ensemble) zk_ensemble_rollout_phase
+          unless on () zkensemble:operator_settled
+
+      # What a member reports, or else the operator about it. The problems of its volume go on while the member is down.
+      - record: zkensemble:member_problem
+        expr: |
+          max by (namespace, ensemble, member, pod, reason) (member_problem == 1 or zk_ensemble_member_problem)
+          or (
+            zkensemble:member_problem{reason!~"DiskFull|MemoryFull"}
+            unless on (namespace, ensemble, member) (member_problem or zk_ensemble_member_up == 1)
+            and on (namespace, ensemble, member) (
+              zk_ensemble_member_up
+              or last_over_time(member_problem{reason="NoLeader", namespace=""}[1d])
+              or (last_over_time(member_problem{reason="NoLeader"}[1d]) or last_over_time(zk_ensemble_member_up[1d]))
+                unless on () zkensemble:operator_settled
+            )
+          )
+
+      # 0 if no member serves writes. A target that is down does not serve, unless the operator knows better. A Java member may.
+      - record: zkensemble:serving
+        expr: |
+          max by (namespace, ensemble) (
+            (member_serving unless on (job, instance) member_problem{reason="NoLeader"} == 1)
+            or 0 * member_serving
+            or ((up == 0) + 1 and on (namespace, ensemble) zk_ensemble_condition{type="Available"})
+            or (up and on (job, namespace, ensemble) last_over_time(member_serving[1d]))
+          )
+
+      # When a leader last had all voters.
+      - record: zkensemble:whole_timestamp_seconds
+        expr: max by (namespace, ensemble) (timestamp(synced_followers) and synced_followers + 1 >= quorum_size)
+
+      - alert: QuorumLost
+        expr: |
+          (
+            zkensemble:serving == 0
+            or min by (namespace, ensemble) (zk_ensemble_condition{type="Available"}) == 0
+              unless max by (namespace, ensemble) (zk_ensemble_leaders) > 1
+              unless max by (namespace, ensemble) (zk_ensemble_synced_voters) > max by (namespace, ensemble) (zk_ensemble_voters) / 2
+          )
+          unless on (namespace, ensemble) zk_ensemble_rollout_phase{phase=~"Bootstrapping|Hibernating"} == 1
+          or ignoring (alertname) (zkensemble:held{alertname="QuorumLost"} unless on (namespace, ensemble) zkensemble:serving)
+        for: 1m
         labels:
           severity: critical
         annotations:
-          summary: Members of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} hold different data.
-          description: "{{ $value }} member(s) have other data than the majority, and need a resync."
+          summary: ZooKeeper ensemble {{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.ensemble }} has no quorum and serves no clients.
+          description: For one minute, no leader has had a synced majority of the voters. Do not delete any volume.
+          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#quorumlost
+
+      - alert: WritesRefused
+        expr: |
+          max by (namespace, ensemble, resource) (
+            label_replace(zkensemble:member_problem{reason="DiskFull"}, "resource", "disk", "", "")
+            or label_replace(zkensemble:member_problem{reason="MemoryFull"}, "resource", "memory", "", "")
+          )
+          or ignoring (alertname) (zkensemble:held{alertname="WritesRefused"} unless on (namespace, ensemble) member_problem)
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: ZooKeeper ensemble {{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.ensemble }} refuses writes that add data, because its {{ $labels.resource }} is full.
+          description: Reads, deletes and sessions still work. Delete znodes, or give the members more {{ $labels.resource }}.
+          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#writesrefused
+
+      - alert: MembersDivergent
+        expr: |
+          max by (namespace, ensemble, member, pod) (zkensemble:member_problem{reason="MembersDivergent"})
+          unless on (namespace, ensemble) ALERTS{alertname="QuorumLost", alertstate="firing"}
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: Member {{ or $labels.pod $labels.member }} of ZooKeeper ensemble {{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.ensemble }} has wrong data, and its repair has not begun.
+          description: It needs a resync. The status says what that waits for.
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#membersdivergent
+
+      - alert: DataUnusable
+        expr: |
+          max by (namespace, ensemble, member, pod) (zkensemble:member_problem{reason="DataUnusable"})
+          unless on (namespace, ensemble) ALERTS{alertname="QuorumLost", alertstate="firing"}
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: Member {{ or $labels.pod $labels.member }} of ZooKeeper ensemble {{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.ensemble }} cannot use its data, and its repair has not begun.
+          description: It needs a resync. The status names the damaged file, and says what the repair waits for.
+          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#dataunusable
+
+      - alert: DigestMismatch
+        # A server of an earlier release has no doubt, but only a count that lasts until its restart.
+        expr: |
+          (
+            max by (namespace, ensemble, member, pod) (zkensemble:member_problem{reason="DataInDoubt"})
+            or max by (namespace, ensemble, member, pod) (zk_ensemble_member_digest_mismatches) > 0
+              and on (namespace, ensemble) zk_ensemble_problem{reason=~"MismatchSeen|NoMajority"}
+          )
+          unless on (namespace, ensemble) ALERTS{alertname="QuorumLost", alertstate="firing"}
+          or ignoring (alertname) (zkensemble:held{alertname="DigestMismatch"} unless on (namespace, ensemble, member) member_problem)
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: Member {{ or $labels.pod $labels.member }} of ZooKeeper ensemble {{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.ensemble }} reported a digest mismatch.
+          description: Either the member or the leader has wrong data, and the members cannot tell which. Rollouts wait.
+          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#digestmismatch
+
+      - alert: EpochFileUnhealthy
+        expr: |
+          max by (namespace, ensemble, member, pod) (zkensemble:member_problem{reason="EpochFileUnhealthy"})
+          unless on (namespace, ensemble) ALERTS{alertname="QuorumLost", alertstate="firing"}
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: Epoch files of member {{ or $labels.pod $labels.member }} of ZooKeeper ensemble {{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.ensemble }} are missing, unreadable or wrong.
+          description: The member may fail at its next start. Do not restart it. The condition EpochFilesHealthy names the fault.
+          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#epochfileunhealthy
+
+      # Each new attempt clears the failure.
+      - alert: ResyncFailed
+        expr: |
+          max by (namespace, ensemble, member, pod) (max_over_time(zkensemble:member_problem{reason="ResyncFailed"}[15m]))
+          and max by (namespace, ensemble, member, pod) (zkensemble:member_problem{reason="NoLeader"})
+          unless on (namespace, ensemble) ALERTS{alertname="QuorumLost", alertstate="firing"}
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: Member {{ or $labels.pod $labels.member }} of ZooKeeper ensemble {{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.ensemble }} failed its resync.
+          description: Its copy of the leader's data has a different digest. It serves no clients until a resync succeeds. The operator tries again.
+          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#resyncfailed
+
+      - alert: HistoryKept
+        expr: |
+          max by (namespace, ensemble, member, pod) (zkensemble:member_problem{reason="HistoryKept"})
+          unless on (namespace, ensemble) ALERTS{alertname=~"QuorumLost|WritesLost", alertstate="firing"}
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: Member {{ or $labels.pod $labels.member }} of ZooKeeper ensemble {{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.ensemble }} keeps data that its leader never had.
+          description: Acknowledged writes may be lost. The directories kept-* on its volume may be their only copy.
+          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#historykept
+
+      - alert: HistoryUnconfirmed
+        expr: |
+          time() - (max_over_time(last_unconfirmed_timestamp_seconds[1h]) > 0) < 3600
+          unless max_over_time(last_unconfirmed_timestamp_seconds[1h])
+            < on (namespace, ensemble) group_left max_over_time(zkensemble:whole_timestamp_seconds[1h])
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: ZooKeeper server {{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }} went on without hearing every voter.
+          description: It was emptied or restored, or went back to older data. Writes that only an absent voter has may be lost. Start that voter.
+          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#historyunconfirmed
 
       - alert: MemberDiverged
         # A repair can be over before the next scrape.
-        expr: time() - max by (namespace, ensemble, member) (zk_ensemble_member_diverged_timestamp_seconds) < 3600
+        expr: |
+          time() - max by (namespace, ensemble, member, pod) (
+            max_over_time(last_diverged_timestamp_seconds[1h]) > 0
+            or max_over_time(zk_ensemble_member_diverged_timestamp_seconds[1h])
+          ) < 3600
         labels:
           severity: warning
         annotations:
-          summary: Member {{ $labels.member }} of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} had wrong data in the last hour.
+          summary: Member {{ or $labels.pod $labels.member }} of ZooKeeper ensemble {{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.ensemble }} had wrong data in the last hour.
           description: After its resync, its old files are in quarantine-TIME on its volume. Find out why they were wrong.
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#memberdiverged
 
       - alert: FilesDamaged
         # A start counts damage before the first scrape of its pod.
-        expr: increase(scrub_faults[1h]) > 0 or (scrub_faults > 0 unless scrub_faults offset 1h)
+        expr: increase(scrub_faults[1h]) > 0 or (max_over_time(scrub_faults[1h]) > 0 unless scrub_faults offset 1h)
         labels:
           severity: warning
         annotations:
@@ -33,244 +195,40 @@ groups:
           description: The server repairs its files from memory or from other members. Its disk may be failing.
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#filesdamaged
 
-      - alert: HistoryKept
-        expr: max by (namespace, ensemble, member) (zk_ensemble_member_kept_histories) > 0
-        labels:
-          severity: critical
-        annotations:
-          summary: Member {{ $labels.member }} of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} keeps data that its leader never had.
-          description: Acknowledged writes may be lost. The directories kept-* on its volume may be their only copy.
-          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#historykept
-
-      - alert: WritesCut
-        expr: time() - last_cut_timestamp_seconds < 3600 and last_cut_timestamp_seconds > 0
+      - alert: MemoryDamaged
+        expr: time() - max by (namespace, ensemble, member, pod) (max_over_time(last_memory_damage_timestamp_seconds[1h]) > 0) < 3600
         labels:
           severity: warning
+        annotations:
+          summary: Member {{ or $labels.pod $labels.member }} of ZooKeeper ensemble {{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.ensemble }} had damaged memory in the last hour.
+          description: It has restarted, and has read the right data from its files. If that repeats, test the memory of the machine.
+          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#memorydamaged
+
+      - alert: WritesCut
+        expr: time() - (max_over_time(last_cut_timestamp_seconds[1h]) > 0) < 3600
+        labels:
+          severity: info
         annotations:
           summary: ZooKeeper server {{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }} set aside writes that its leader lacks.
           description: That is normal after the crash of a leader. If a volume was lost or restored too, cut-ZXID may be the only copy of acknowledged writes.
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#writescut
 
-      - alert: HistoryUnconfirmed
-        expr: time() - last_unconfirmed_timestamp_seconds < 3600 and last_unconfirmed_timestamp_seconds > 0
-        labels:
-          severity: warning
-        annotations:
-          summary: ZooKeeper server {{ with $labels.pod }}{{ $labels.namespace }}/{{ . }}{{ else }}{{ $labels.instance }}{{ end }} went on without hearing every voter.
-          description: It was emptied or restored, or went back to older data. Writes that only an absent voter has may be lost. Start that voter.
-          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#historyunconfirmed
-
-      - alert: WritesLost
-        expr: max by (namespace, ensemble) (zk_ensemble_writes_lost) > 0
-        labels:
-          severity: critical
-        annotations:
-          summary: ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} has lost committed writes.
-          description: A quorum serves a state from before writes that the operator saw committed.
-          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#writeslost
-
-      - alert: DigestMismatch
-        # Only a restart resets the count. So the condition decides when the alert ends.
-        expr: |
-          max by (namespace, ensemble, member) (zk_ensemble_member_digest_mismatches) > 0
-          and on (namespace, ensemble)
-          min by (namespace, ensemble) (zk_ensemble_condition{type="MembersConsistent"}) == 0
-        labels:
-          severity: critical
-        annotations:
-          summary: Member {{ $labels.member }} of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} reported a digest mismatch.
-          description: "Its data differed from the leader's after {{ $value }} transaction(s). Either the member or the leader is wrong. Rollouts wait."
-          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#digestmismatch
-
-      - alert: EpochFileUnhealthy
-        expr: min by (namespace, ensemble, member) (zk_ensemble_member_epoch_files_healthy) == 0
-        for: 1m
-        labels:
-          severity: critical
-        annotations:
-          summary: Epoch files of member {{ $labels.member }} of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} are missing, unreadable or wrong.
-          description: The member may fail at its next start. Do not restart it. The condition EpochFilesHealthy names the fault.
-          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#epochfileunhealthy
-
-      - alert: ResyncFailed
-        expr: sum by (namespace, ensemble) (increase(zk_ensemble_resyncs_total{result="failed"}[15m])) > 0
-        labels:
-          severity: critical
-        annotations:
-          summary: A member of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} failed its resync.
-          description: Its copy of the leader's data has a different digest. It serves no clients until a resync succeeds. The operator tries again.
-          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#resyncfailed
-
-      # --- The quorum ---
-      - alert: QuorumLost
-        expr: |
-          min by (namespace, ensemble) (zk_ensemble_condition{type="Available"}) == 0
-          unless max by (namespace, ensemble) (zk_ensemble_rollout_phase{phase="Bootstrapping"}) == 1
-          unless max by (namespace, ensemble) (zk_ensemble_synced_voters) > max by (namespace, ensemble) (zk_ensemble_voters) / 2
-        for: 1m
-        labels:
-          severity: critical
-        annotations:
-          summary: ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} has no quorum and serves no clients.
-          description: For one minute, no leader has had a synced majority of the voters. Do not delete any volume.
-          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#quorumlost
-
-      - alert: NotServing
-        expr: |
-          min by (namespace, ensemble) (zk_ensemble_condition{type="Available"}) == 0
-          and (
-            max by (namespace, ensemble) (zk_ensemble_rollout_phase{phase="Bootstrapping"}) == 1
-            or max by (namespace, ensemble) (zk_ensemble_synced_voters) > max by (namespace, ensemble) (zk_ensemble_voters) / 2
-          )
-        for: 5m
-        labels:
-          severity: critical
-        annotations:
-          summary: ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} serves no clients.
-          description: The ensemble has not started yet, or it has a quorum and no ready pod.
-          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#notserving
-
-      - alert: EnsembleUnreachable
-        expr: min by (namespace, ensemble) (zk_ensemble_condition{type="Available"}) == -1
-        for: 2m
-        labels:
-          severity: warning
-        annotations:
-          summary: The operator cannot reach the members of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }}.
-          description: Kubernetes reports the pods as ready, so they may serve clients. Rollouts and repairs wait. Check the network policies.
-          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#ensembleunreachable
-
-      - alert: VotersNotSpread
-        expr: min by (namespace, ensemble) (zk_ensemble_condition{type="VotersSpread"}) == 0
-        for: 15m
-        labels:
-          severity: warning
-        annotations:
-          summary: The loss of one node or zone would end the quorum of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }}.
-          description: The condition VotersSpread names the node or zone, and the member to move.
-          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#votersnotspread
-
-      - alert: PodRefused
-        expr: min by (namespace, ensemble) (zk_ensemble_condition{type="PodsAdmitted"}) == 0
-        for: 5m
-        labels:
-          severity: warning
-        annotations:
-          summary: The cluster refuses a pod or a volume claim of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }}.
-          description: The condition PodsAdmitted quotes the refusal of the quota, limit range, Pod Security or webhook.
-          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#podrefused
-
-      # For the reasons that have no alert of their own.
-      - alert: EnsembleDegraded
-        expr: max by (namespace, ensemble) (zk_ensemble_condition{type="Degraded"}) == 1
-        for: 15m
-        labels:
-          severity: warning
-        annotations:
-          summary: ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} needs attention.
-          description: The condition Degraded names the cause, such as a missing Secret or a damaged file.
-          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#ensembledegraded
-
-      # A single voter is always at risk, so it causes no alert. The synced voters include the leader.
-      - alert: QuorumAtRisk
-        expr: |
-          max by (namespace, ensemble) (zk_ensemble_synced_voters)
-            == floor(max by (namespace, ensemble) (zk_ensemble_voters > 1) / 2) + 1
-        for: 5m
-        labels:
-          severity: warning
-        annotations:
-          summary: ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} will stop serving if one more voter fails.
-          description: Only {{ $value }} voters are synced, which is exactly a quorum. Do not drain or upgrade nodes.
-          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#quorumatrisk
-
-      - alert: SplitLeader
-        expr: max by (namespace, ensemble) (zk_ensemble_leaders) > 1
-        for: 1m
-        labels:
-          severity: critical
-        annotations:
-          summary: "{{ $value }} members of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} report that they lead."
-          description: The leader with the lower epoch has lost its quorum and has not stepped down. Check for a network partition.
-          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#splitleader
-
-      - alert: MemberUnreachable
-        expr: max by (namespace, ensemble, member) (zk_ensemble_member_up) == 0
-        for: 5m
-        labels:
-          severity: warning
-        annotations:
-          summary: Member {{ $labels.member }} of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} does not answer the operator.
-          description: The member is down, has no pod, or is cut off from the operator. Rollouts and repairs may wait for it.
-          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#memberunreachable
-
-      # --- Memory and disks ---
-      - alert: WritesRefused
-        expr: max by (namespace, ensemble, resource) (zk_ensemble_writes_refused) == 1
-        for: 1m
-        labels:
-          severity: critical
-        annotations:
-          summary: ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} refuses writes that add data, because its {{ $labels.resource }} is full.
-          description: Reads, deletes and sessions still work. Delete znodes, or give the members more {{ $labels.resource }}.
-          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#writesrefused
-
-      # The short range finds fast growth. The long one finds slow growth days ahead.
-      - alert: MemoryWillFill
-        expr: |
-          (
-            predict_linear(max by (namespace, ensemble) (zk_ensemble_member_memory_data_bytes)[6h:5m], 24 * 3600)
-              > min by (namespace, ensemble) (zk_ensemble_member_memory_data_max_bytes)
-            or
-            predict_linear(max by (namespace, ensemble) (zk_ensemble_member_memory_data_bytes)[1d:5m], 4 * 24 * 3600)
-              > min by (namespace, ensemble) (zk_ensemble_member_memory_data_max_bytes)
-          )
-          and
-          max by (namespace, ensemble) (zk_ensemble_member_memory_data_bytes / zk_ensemble_member_memory_data_max_bytes) > 0.5
-        for: 30m
-        labels:
-          severity: warning
-        annotations:
-          summary: The data of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} will fill its memory within four days.
-          description: If the data keeps growing at this rate, the leader will refuse writes that add data.
-          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#memorywillfill
-
-      - alert: MemberOutOfMemory
-        expr: time() - max by (namespace, ensemble, member) (zk_ensemble_member_oom_killed_timestamp_seconds) < 3600
-        labels:
-          severity: warning
-        annotations:
-          summary: Member {{ $labels.member }} of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} was killed for lack of memory.
-          description: The other members have the same data and the same limit. Raise the memory in spec.resources.
-          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#memberoutofmemory
-
       - alert: DiskPressure
-        expr: min by (namespace, ensemble) (zk_ensemble_condition{type="StorageHealthy"}) == 0
+        expr: |
+          (
+            max by (namespace, ensemble) (zkensemble:member_problem{reason="DiskPressure"})
+            or min by (namespace, ensemble) (zk_ensemble_condition{type="StorageHealthy"}) == 0
+              unless on (namespace, ensemble) zk_ensemble_rollout_phase{phase="Bootstrapping"} == 1
+          )
+          unless on (namespace, ensemble) ALERTS{alertname="WritesRefused", resource="disk"}
+          or ignoring (alertname) (zkensemble:held{alertname="DiskPressure"} unless on (namespace, ensemble) last_over_time(zkensemble:member_problem{reason="DiskPressure"}[5m]))
         for: 1m
         labels:
           severity: critical
         annotations:
-          summary: A volume of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} is nearly full or does not grow.
-          description: The condition StorageHealthy names the member and the cause. If the disk of the leader fills up, the leader refuses writes that add data.
+          summary: A volume of ZooKeeper ensemble {{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.ensemble }} is nearly full or does not grow.
+          description: The status names the member and the cause. If the disk of the leader fills up, the leader refuses writes that add data.
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#diskpressure
-
-      # Logs grow and are purged in cycles. So the ranges cover several cycles, and only disks that are half full count.
-      - alert: DiskWillFill
-        expr: |
-          (
-            predict_linear(min by (namespace, ensemble, member) (zk_ensemble_member_disk_free_bytes)[6h:5m], 24 * 3600) < 0
-            or
-            predict_linear(min by (namespace, ensemble, member) (zk_ensemble_member_disk_free_bytes)[1d:5m], 4 * 24 * 3600) < 0
-          )
-          and
-          min by (namespace, ensemble, member) (zk_ensemble_member_disk_free_bytes / zk_ensemble_member_disk_total_bytes) < 0.5
-        for: 30m
-        labels:
-          severity: warning
-        annotations:
-          summary: The disk of member {{ $labels.member }} of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} will be full within four days.
-          description: If the disk keeps filling at this rate, the member will have no room for new data.
-          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#diskwillfill
 
       - alert: HighFsyncTime
         expr: rate(fsynctime_sum[5m]) / rate(fsynctime_count[5m]) > 100
@@ -294,7 +252,7 @@ groups:
 
       - alert: SequenceRunsOut
         # The series is 0 until a counter has used half of its range.
-        expr: sequence_counter_max / 2147483647 > 0
+        expr: (sequence_counter_max or last_over_time(sequence_counter_max[1d]) and on (job, instance) up == 0) / 2147483647 > 0
         labels:
           severity: warning
         annotations:
@@ -302,9 +260,10 @@ groups:
           description: It has used {{ $value | humanizePercentage }} of them. At the end, creates fail, and a lock can have several holders.
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#sequencerunsout
 
-      # --- Certificates ---
       - alert: CertificateExpires
-        expr: tls_certificate_expiry_timestamp_seconds - time() < 14 * 24 * 3600
+        expr: |
+          (tls_certificate_expiry_timestamp_seconds or last_over_time(tls_certificate_expiry_timestamp_seconds[1d]) and on (job, instance) up == 0)
+          - time() < 14 * 24 * 3600
         for: 5m
         labels:
           severity: warning
@@ -313,9 +272,201 @@ groups:
           description: "{{ if gt $value 0.0 }}It expires in {{ $value | humanizeDuration }}{{ else }}It has expired{{ end }}. The server presents it for {{ $labels.port }} connections, which fail with an expired certificate."
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#certificateexpires
 
-      # --- Backups ---
+      # --- These need the operator. The packages for hosts leave them out. ---
+      - alert: WritesLost
+        expr: |
+          max by (namespace, ensemble) (zk_ensemble_writes_lost) > 0
+          or ignoring (alertname) zkensemble:held{alertname="WritesLost"}
+        labels:
+          severity: critical
+        annotations:
+          summary: ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} has lost committed writes.
+          description: A quorum serves a state from before writes that the operator saw committed.
+          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#writeslost
+
+      - alert: ClaimDeleted
+        expr: |
+          max by (namespace, ensemble) (zk_ensemble_problem{reason="ClaimDeleted"})
+          and on (namespace, ensemble) (
+            zk_ensemble_voters == 1
+            or zk_ensemble_rollout_phase{phase=~"Paused|Stalled"} == 1
+            or zk_ensemble_problem{reason="ClaimDeleted"} offset 10m
+          )
+          or ignoring (alertname) zkensemble:held{alertname="ClaimDeleted"}
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: Claims of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} are deleted, and the operator has not saved the data.
+          description: The data ends with the pods. Delete no pod, and drain no node.
+          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#claimdeleted
+
+      # A new ensemble gets five minutes, and a restore as long as it makes no error.
+      - alert: NotServing
+        expr: |
+          min by (namespace, ensemble) (zk_ensemble_condition{type="Available"}) == 0
+          and (
+            max by (namespace, ensemble) (zk_ensemble_synced_voters) > max by (namespace, ensemble) (zk_ensemble_voters) / 2
+            or max by (namespace, ensemble) (zk_ensemble_rollout_phase{phase="Bootstrapping"}) == 1
+              and max by (namespace, ensemble) (zk_ensemble_rollout_phase{phase="Bootstrapping"} offset 4m) == 1
+              unless on (namespace, ensemble) zk_ensemble_restoring == 1
+          )
+          unless on (namespace, ensemble) ALERTS{alertname="QuorumLost", alertstate="firing"}
+          or ignoring (alertname) zkensemble:held{alertname="NotServing"}
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} serves no clients.
+          description: The ensemble has not started yet, or it has a quorum and no ready pod.
+          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#notserving
+
+      - alert: EnsembleUnreachable
+        expr: |
+          min by (namespace, ensemble) (zk_ensemble_condition{type="Available"}) == -1
+          or ignoring (alertname) zkensemble:held{alertname="EnsembleUnreachable"}
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: The operator cannot reach the members of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }}.
+          description: Kubernetes reports the pods as ready, so they may serve clients. Rollouts and repairs wait. Check the network policies.
+          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#ensembleunreachable
+
+      - alert: VotersNotSpread
+        expr: |
+          min by (namespace, ensemble) (zk_ensemble_condition{type="VotersSpread"}) == 0
+          or ignoring (alertname) zkensemble:held{alertname="VotersNotSpread"}
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: The loss of one node or zone would end the quorum of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }}.
+          description: The condition VotersSpread names the node or zone, and the member to move.
+          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#votersnotspread
+
+      - alert: PodRefused
+        expr: |
+          min by (namespace, ensemble) (zk_ensemble_condition{type="PodsAdmitted"}) == 0
+          or ignoring (alertname) zkensemble:held{alertname="PodRefused"}
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: The cluster refuses a pod or a volume claim of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }}.
+          description: The condition PodsAdmitted quotes the refusal of the quota, limit range, Pod Security or webhook.
+          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#podrefused
+
+      # For the reasons that have no alert of their own.
+      - alert: EnsembleDegraded
+        expr: |
+          max by (namespace, ensemble) (zk_ensemble_condition{type="Degraded"}) == 1
+          unless on (namespace, ensemble) ALERTS{alertname=~"QuorumLost|NotServing|WritesRefused|WritesLost|HistoryKept|ClaimDeleted|MembersDivergent|DataUnusable", alertstate="firing"}
+          unless on (namespace, ensemble) ALERTS{alertname=~"DigestMismatch|EpochFileUnhealthy|ResyncFailed|MemberUnreachable|RolloutStalled|PodRefused", alertstate="firing"}
+          or ignoring (alertname) zkensemble:held{alertname="EnsembleDegraded"}
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} needs attention.
+          description: The condition Degraded names the cause, such as a missing Secret or a damaged file.
+          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#ensembledegraded
+
+      # A single voter is always at risk, so it causes no alert. The synced voters include the leader.
+      - alert: QuorumAtRisk
+        expr: |
+          max by (namespace, ensemble) (zk_ensemble_synced_voters)
+            == floor(max by (namespace, ensemble) (zk_ensemble_voters > 1) / 2) + 1
+          or ignoring (alertname) zkensemble:held{alertname="QuorumAtRisk"}
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} will stop serving if one more voter fails.
+          description: Exactly a quorum of the voters is synced. Do not drain or upgrade nodes.
+          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#quorumatrisk
+
+      - alert: SplitLeader
+        expr: |
+          max by (namespace, ensemble) (zk_ensemble_leaders) > 1
+          unless on (namespace, ensemble) ALERTS{alertname="QuorumLost", alertstate="firing"}
+          or ignoring (alertname) zkensemble:held{alertname="SplitLeader"}
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: Several members of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} report that they lead.
+          description: The leader with the lower epoch has lost its quorum and has not stepped down. Check for a network partition.
+          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#splitleader
+
+      - alert: MemberUnreachable
+        expr: |
+          max by (namespace, ensemble, member, pod) (zk_ensemble_member_up) == 0
+          unless on (namespace, ensemble) zk_ensemble_rollout_phase{phase="Bootstrapping"} == 1
+          or ignoring (alertname) zkensemble:held{alertname="MemberUnreachable"}
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: Member {{ or $labels.pod $labels.member }} of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} does not answer the operator.
+          description: The member is down, has no pod, or is cut off from the operator. Rollouts and repairs may wait for it.
+          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#memberunreachable
+
+      # The short range finds fast growth. The long one finds slow growth days ahead.
+      - alert: MemoryWillFill
+        expr: |
+          (
+            predict_linear(max by (namespace, ensemble) (zk_ensemble_member_memory_data_bytes)[6h:5m], 24 * 3600)
+              > min by (namespace, ensemble) (zk_ensemble_member_memory_data_max_bytes)
+            or
+            predict_linear(max by (namespace, ensemble) (zk_ensemble_member_memory_data_bytes)[1d:5m], 4 * 24 * 3600)
+              > min by (namespace, ensemble) (zk_ensemble_member_memory_data_max_bytes)
+          )
+          and
+          max by (namespace, ensemble) (zk_ensemble_member_memory_data_bytes / zk_ensemble_member_memory_data_max_bytes) > 0.5
+          unless on (namespace, ensemble) ALERTS{alertname="WritesRefused", alertstate="firing"}
+          or ignoring (alertname) zkensemble:held{alertname="MemoryWillFill"}
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: The data of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} will fill its memory within four days.
+          description: If the data keeps growing at this rate, the leader will refuse writes that add data.
+          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#memorywillfill
+
+      - alert: MemberOutOfMemory
+        expr: time() - max by (namespace, ensemble, member, pod) (max_over_time(zk_ensemble_member_oom_killed_timestamp_seconds[1h])) < 3600
+        labels:
+          severity: warning
+        annotations:
+          summary: Member {{ or $labels.pod $labels.member }} of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} was killed for lack of memory.
+          description: The other members have the same data and the same limit. Raise the memory in spec.resources.
+          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#memberoutofmemory
+
+      # Logs grow and are purged in cycles. So the ranges cover several cycles, and only disks that are half full count.
+      - alert: DiskWillFill
+        expr: |
+          (
+            predict_linear(min by (namespace, ensemble, member, pod) (zk_ensemble_member_disk_free_bytes)[6h:5m], 24 * 3600) < 0
+            or
+            predict_linear(min by (namespace, ensemble, member, pod) (zk_ensemble_member_disk_free_bytes)[1d:5m], 4 * 24 * 3600) < 0
+          )
+          and
+          min by (namespace, ensemble, member, pod) (zk_ensemble_member_disk_free_bytes / zk_ensemble_member_disk_total_bytes) < 0.5
+          unless on (namespace, ensemble) ALERTS{alertname=~"DiskPressure|WritesRefused", alertstate="firing"}
+          or ignoring (alertname) zkensemble:held{alertname="DiskWillFill"}
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: The disk of member {{ or $labels.pod $labels.member }} of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} will be full within four days.
+          description: If the disk keeps filling at this rate, the member will have no room for new data.
+          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#diskwillfill
+
       - alert: BackupFailing
-        expr: min by (namespace, ensemble) (zk_ensemble_condition{type="BackupHealthy"}) < 1
+        expr: |
+          min by (namespace, ensemble) (zk_ensemble_condition{type="BackupHealthy"}) < 1
+          or ignoring (alertname) zkensemble:held{alertname="BackupFailing"}
         for: 15m
         labels:
           severity: warning
@@ -329,6 +480,7 @@ groups:
           time() - max by (namespace, ensemble) (zk_ensemble_backup_last_archived_timestamp_seconds) > 300
           or
           time() - max by (namespace, ensemble) (zk_ensemble_backup_next_timestamp_seconds) > 3600
+          or ignoring (alertname) zkensemble:held{alertname="BackupOld"}
         for: 10m
         labels:
           severity: warning
@@ -338,7 +490,9 @@ groups:
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#backupold
 
       - alert: BackupUnverified
-        expr: time() - max by (namespace, ensemble) (zk_ensemble_backup_last_verified_timestamp_seconds) > 3 * 3600
+        expr: |
+          time() - max by (namespace, ensemble) (zk_ensemble_backup_last_verified_timestamp_seconds) > 3 * 3600
+          or ignoring (alertname) zkensemble:held{alertname="BackupUnverified"}
         for: 30m
         labels:
           severity: warning
@@ -348,7 +502,9 @@ groups:
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#backupunverified
 
       - alert: BackupHasGap
-        expr: time() - max by (namespace, ensemble) (zk_ensemble_backup_gap_timestamp_seconds > 0) < 3600
+        expr: |
+          time() - max by (namespace, ensemble) (zk_ensemble_backup_gap_timestamp_seconds > 0) < 3600
+          or ignoring (alertname) zkensemble:held{alertname="BackupHasGap"}
         labels:
           severity: warning
         annotations:
@@ -357,7 +513,9 @@ groups:
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#backuphasgap
 
       - alert: BackupDamaged
-        expr: max by (namespace, ensemble) (zk_ensemble_backup_damaged) > 0
+        expr: |
+          max by (namespace, ensemble) (zk_ensemble_backup_damaged) > 0
+          or ignoring (alertname) zkensemble:held{alertname="BackupDamaged"}
         for: 5m
         labels:
           severity: warning
@@ -367,7 +525,9 @@ groups:
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#backupdamaged
 
       - alert: BackupRetentionFailing
-        expr: max by (namespace, ensemble) (zk_ensemble_backup_retention_failing) > 0
+        expr: |
+          max by (namespace, ensemble) (zk_ensemble_backup_retention_failing) > 0
+          or ignoring (alertname) zkensemble:held{alertname="BackupRetentionFailing"}
         for: 1h
         labels:
           severity: warning
@@ -377,7 +537,9 @@ groups:
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#backupretentionfailing
 
       - alert: BackupClockWrong
-        expr: max by (namespace, ensemble) (zk_ensemble_backup_clock_wrong) > 0
+        expr: |
+          max by (namespace, ensemble) (zk_ensemble_backup_clock_wrong) > 0
+          or ignoring (alertname) zkensemble:held{alertname="BackupClockWrong"}
         for: 10m
         labels:
           severity: warning
@@ -386,9 +548,10 @@ groups:
           description: Their clocks differ by more than 5 s. If the leader's clock is wrong, a restore by time gives the data of the wrong time.
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#backupclockwrong
 
-      # --- The operator ---
       - alert: RolloutStalled
-        expr: max by (namespace, ensemble) (zk_ensemble_rollout_phase{phase="Stalled"}) == 1
+        expr: |
+          max by (namespace, ensemble) (zk_ensemble_rollout_phase{phase="Stalled"}) == 1
+          or ignoring (alertname) zkensemble:held{alertname="RolloutStalled"}
         for: 5m
         labels:
           severity: warning
@@ -439,7 +602,6 @@ groups:
           description: The API server refuses the watch or does not answer. The operator sees changes of these objects late.
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#watchnotcurrent
 
-      # Without the operator's metrics, most of the alerts above cannot fire.
       - alert: OperatorDown
         expr: absent(leader_election_master_status{name="zk-operator"} == 1)
         for: 5m
@@ -447,5 +609,5 @@ groups:
           severity: warning
         annotations:
           summary: No zk-operator is active.
-          description: No operator holds the lease, or Prometheus cannot scrape it. Ensembles continue to serve, but most alerts about them cannot fire.
+          description: No operator holds the lease, or Prometheus cannot scrape it. Only the alerts that use the metrics of members can begin.
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#operatordown

@@ -11,6 +11,9 @@ from .kubernetes import POLL_S, user_environment
 from .resources import ZkEnsemble
 from .servers import wait_until
 
+# The cluster has three nodes, so the member of a lost one has to share another.
+SHARED_NODE = {"TooFewNodes", "VotersShareNode"}
+
 
 @contextlib.contextmanager
 def timed(what: str, bound_s: float) -> Iterator[None]:
@@ -52,6 +55,14 @@ def obey(zoo: ZkEnsemble, expected: str) -> str:
     return done.stdout + done.stderr
 
 
+def discard_kept(zoo: ZkEnsemble) -> None:
+    """Waits until all members are synced, and obeys the status until no member keeps a history."""
+    wait_until(lambda: zoo.status()["synced"] == 3, 240, "all members are synced", pause_s=POLL_S)
+    while " discard " in (command := zoo.status().get("nextCommand", {}).get("command", "")):
+        obey(zoo, command)
+        wait_until(lambda: command not in str(zoo.status()), 60, "the status has another command", pause_s=POLL_S)
+
+
 def assert_serves_before_dns_knows(zoo: ZkEnsemble) -> None:
     """For members that start together. Each asks for the others too early, and DNS says for 30 s that they do not exist."""
 
@@ -67,7 +78,8 @@ def assert_serves_before_dns_knows(zoo: ZkEnsemble) -> None:
 def wait_healed(zoo: ZkEnsemble, timeout_s: float = 360) -> None:
     def healed() -> bool:
         status = zoo.status()
-        return status["synced"] == 3 and "problems" not in status and zoo.condition("Ready")["status"] == "True"
+        problems = {problem["reason"] for problem in status.get("problems", [])} - SHARED_NODE
+        return status["synced"] == 3 and not problems and zoo.condition("Ready")["status"] == "True"
 
     wait_until(healed, timeout_s, "the ensemble is healthy", pause_s=POLL_S)
     assert "nextCommand" not in zoo.status()

@@ -32,8 +32,8 @@ def merged(base, changes):
 
 
 def member_id(pod):
-    """Id of the voter that runs in the pod of this name."""
-    return int(pod.rpartition("-")[2]) + 1
+    """Id of the member that runs in the pod of this name."""
+    return int(pod.rpartition("-")[2]) + (101 if "-observer-" in pod else 1)
 
 
 class ZkEnsemble:
@@ -131,7 +131,7 @@ class ZkEnsemble:
         """The members the operator restarted, in order."""
         events = self.namespace.list("events", "--field-selector", f"involvedObject.name={self.name}").values()
         notes = [(event["eventTime"], event["message"]) for event in events if event["reason"] == "MemberRestarting"]
-        return [int(re.match(r"Restarting member (\d+) ", note)[1]) for _, note in sorted(notes)]
+        return [member_id(re.match(r"Restarting (\S+) ", note)[1]) for _, note in sorted(notes)]
 
     def restart_times(self):
         """When the operator restarted members, in order."""

@@ -9,7 +9,7 @@ from .places import REPO
 PAGE = (REPO / "docs/runbook.md").read_text()
 # The commands by the heading of their section. Each line of a code block is one command.
 COMMANDS = {
-    section.partition("\n")[0]: "".join(re.findall(r"^ *```\w*\n(.*?)^ *```", section, re.M | re.S)).splitlines()
+    section.partition("\n")[0]: [line.strip() for line in "".join(re.findall(r"^ *```\w*\n(.*?)^ *```", section, re.M | re.S)).splitlines()]
     for section in re.split(r"^#+ ", PAGE, flags=re.M)[1:]
 }
 TIMEOUT_S = 120
