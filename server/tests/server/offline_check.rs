@@ -335,3 +335,16 @@ fn the_tests_predict_digests_as_the_tree_has_them() {
     assert_eq!(replayed.apply(&txn, &mut WatchManager::default()).digest_mismatch, None);
     assert_eq!(replayed.digest(), history.tree.digest());
 }
+
+/// Fault: the error named the file twice with three offsets, and a warning repeated it.
+#[test]
+fn a_damaged_snapshot_that_a_start_needs_is_one_problem_at_one_place() {
+    const SESSION_COUNT: usize = 16;
+    let history = History::usual();
+    std::fs::remove_file(history.file("log.100000001")).expect("remove");
+    std::fs::remove_file(history.file("log.100000005")).expect("remove");
+    edit(&history.file("snapshot.100000004"), |data| data[SESSION_COUNT] = 0x80);
+    let (text, json) = check(history.dir());
+    text.expect(1, &["snapshot.100000004 at byte 16: ", "1 errors, 0 warnings"]);
+    assert!(!problems(&json)[0].contains("at byte"), "{json:#}");
+}

@@ -82,10 +82,13 @@ struct Read<T> {
     tail: Vec<LoggedTxn>,
     walked: Walked,
     /// Snapshots that could not be used.
-    skipped: Vec<(Named, String)>,
+    skipped: Vec<Skipped>,
     snapshot_took: Duration,
     log_took: Duration,
 }
+
+/// A snapshot that a start cannot use, the offset of its damage, and the reason.
+type Skipped = (Named, u64, String);
 
 /// The last zxid of the history that is not after a skipped snapshot, and the next one.
 #[derive(Clone, Copy)]
@@ -267,8 +270,8 @@ impl<D: Disk> Store<D> {
         self.check_directories().map(|()| resync)
     }
 
-    fn reject_snapshots(&mut self, skipped: Vec<(Named, String)>, repairs: &mut Vec<Repair>) {
-        for (named, why) in skipped {
+    fn reject_snapshots(&mut self, skipped: Vec<Skipped>, repairs: &mut Vec<Repair>) {
+        for (named, _, why) in skipped {
             self.rejected.insert(named.path.clone());
             repairs.push(Repair::SnapshotSkipped { file: named.path, why });
         }
@@ -301,13 +304,17 @@ impl<D: Disk> Store<D> {
     ) -> Result<Read<L::Database>, StoreError> {
         let logs = files::list_logs(&self.disk, &self.layout)?;
         let snapshots = files::list_snapshots(&self.disk, &self.layout)?;
-        let mut skipped: Vec<(Named, String)> = Vec::new();
+        let mut skipped: Vec<Skipped> = Vec::new();
         for named in snapshots.into_iter().take(MAX_SNAPSHOTS_TRIED) {
             let (mut sink, began) = (new_sink(), Instant::now());
             let footer = match load_within(&self.disk, &named.path, self.cfg.max_record, &mut sink) {
                 Ok(footer) => footer,
-                Err(error) if error.is_corrupt() || self.read_errors.is_lasting(&error) => {
-                    skipped.push((named, error.to_string()));
+                Err(StoreError::Corrupt { offset, what, .. }) => {
+                    skipped.push((named, offset, what));
+                    continue;
+                }
+                Err(error) if self.read_errors.is_lasting(&error) => {
+                    skipped.push((named, 0, error.to_string()));
                     continue;
                 }
                 Err(error) => return Err(error),
@@ -338,7 +345,7 @@ impl<D: Disk> Store<D> {
                 }
             };
             self.rejected.insert(named.path.clone());
-            skipped.push((named, why));
+            skipped.push((named, 0, why));
         }
         let began = Instant::now();
         let unusable = |why| StoreError::corrupt(&self.layout.snap_dir, 0, why);
@@ -355,13 +362,13 @@ impl<D: Disk> Store<D> {
         &self,
         after: Option<Zxid>,
         logs: &[Named],
-        skipped: &[(Named, String)],
+        skipped: &[Skipped],
         unapplied: Option<UnappliedTail>,
         sink: &mut impl LogSink,
     ) -> Result<(Vec<LoggedTxn>, Walked), StoreError> {
         let mut around = vec![Around { before: after.unwrap_or(Zxid::ZERO), next: None }; skipped.len()];
         let mut see = |zxid| {
-            for (around, (named, _)) in around.iter_mut().zip(skipped) {
+            for (around, (named, ..)) in around.iter_mut().zip(skipped) {
                 if zxid <= named.zxid {
                     around.before = zxid;
                 } else {
@@ -388,7 +395,7 @@ impl<D: Disk> Store<D> {
             }
             Some(_) | None => Ok((tail, walked)),
         });
-        let Some((newest, why)) = skipped.first() else {
+        let Some((newest, offset, why)) = skipped.first() else {
             return read.map_err(|error| match error {
                 StoreError::Gap { after: Zxid::ZERO, found: Some(first), .. } if after.is_none() => {
                     StoreError::refused(&self.layout.snap_dir, without_snapshot(first))
@@ -403,7 +410,7 @@ impl<D: Disk> Store<D> {
             }
             Err(error @ (StoreError::Gap { .. } | StoreError::Corrupt { .. })) => {
                 let what = format!("{why}; without it history is incomplete: {error}");
-                Err(self.unusable_snapshot(newest, what))
+                Err(self.unusable_snapshot(newest, *offset, what))
             }
             Err(error) => Err(error),
         }
@@ -411,13 +418,8 @@ impl<D: Disk> Store<D> {
 
     /// A snapshot that cannot be used still proves that there was history up to it, and the logs may never have held it: a
     /// leader's snapshot replaces what is missing in them. So history without it must pass exactly through its zxid.
-    fn check_skipped(
-        &self,
-        nothing: bool,
-        skipped: &[(Named, String)],
-        around: &[Around],
-    ) -> Result<(), StoreError> {
-        for ((named, why), Around { before, next }) in skipped.iter().zip(around) {
+    fn check_skipped(&self, nothing: bool, skipped: &[Skipped], around: &[Around]) -> Result<(), StoreError> {
+        for ((named, offset, why), Around { before, next }) in skipped.iter().zip(around) {
             if *before == named.zxid && !nothing {
                 continue;
             }
@@ -429,15 +431,15 @@ impl<D: Disk> Store<D> {
                     )
                 }
             };
-            return Err(self.unusable_snapshot(named, what));
+            return Err(self.unusable_snapshot(named, *offset, what));
         }
         Ok(())
     }
 
     /// The error for a snapshot that is needed and cannot be used. If its checksums fit, it is not corrupt.
-    fn unusable_snapshot(&self, named: &Named, what: String) -> StoreError {
+    fn unusable_snapshot(&self, named: &Named, offset: u64, what: String) -> StoreError {
         if !self.rejected.contains(&named.path) {
-            return StoreError::corrupt(&named.path, 0, what);
+            return StoreError::corrupt(&named.path, offset, what);
         }
         let remedy = "A snapshot that a Java server wrote during writes needs the log after it: put that into dataLogDir";
         StoreError::refused(&named.path, format!("{what}. {remedy}. To replace the data: {REPLACE}"))

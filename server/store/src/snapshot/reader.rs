@@ -166,11 +166,12 @@ impl<'a, R: Read> Input<'a, R> {
                 }
                 Err(error) if matches!(error.kind, DecodeErrorKind::TooLong { .. }) => {
                     let what = format!(
-                        "{error} (if a server with a larger jute.maxbuffer wrote the file, set that again)"
+                        "{} (if a server with a larger jute.maxbuffer wrote the file, set that again)",
+                        error.kind
                     );
                     return Err(StoreError::corrupt(self.path, offset, what));
                 }
-                Err(error) => return Err(StoreError::corrupt(self.path, offset, error.to_string())),
+                Err(error) => return Err(StoreError::corrupt(self.path, offset, error.kind.to_string())),
             }
         }
     }
@@ -183,12 +184,12 @@ impl<'a, R: Read> Input<'a, R> {
         if r.remaining() > 0 && r.remaining() != PROCESSED_LEN {
             let start = r.position();
             let digest = SnapshotTail::decode_digest(&mut r);
-            tail.digest = Some(digest.map_err(|error| self.corrupt(error.to_string()))?);
+            tail.digest = Some(digest.map_err(|error| self.corrupt(error.kind.to_string()))?);
             self.seal(&rest, &mut r, start)?;
         }
         if r.remaining() >= PROCESSED_LEN {
             let start = r.position();
-            let zxid = r.i64().map_err(|error| self.corrupt(error.to_string()))?;
+            let zxid = r.i64().map_err(|error| self.corrupt(error.kind.to_string()))?;
             tail.last_processed = Some(Zxid(zxid));
             self.seal(&rest, &mut r, start)?;
         }
@@ -201,7 +202,8 @@ impl<'a, R: Read> Input<'a, R> {
         self.adler.write(&rest[start..sealed]);
         let expected = i64::from(self.adler.finish());
         let found = r.i64().and_then(|found| Ok((found, r.string()?)));
-        let (found, end) = found.map_err(|error| self.corrupt(format!("the seal is cut short: {error}")))?;
+        let (found, end) =
+            found.map_err(|error| self.corrupt(format!("the seal is cut short: {}", error.kind)))?;
         if end.as_deref() != Some("/") {
             return Err(self.corrupt(format!("the seal ends with {end:?}")));
         }
