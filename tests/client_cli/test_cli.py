@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 from zkharness import java, servers
+from zkharness.ports import free_port
 
 RUN_TIMEOUT_S = 120
 QUIET = Path(__file__).with_name("logback.xml")
@@ -296,3 +297,8 @@ def test_a_session_goes_on_at_the_next_server_with_its_watches(ensemble):
 def connections(member):
     """The paths that clients of this member watch."""
     return member.word("wchp") or ""
+
+
+def test_version_prints_one_line_and_needs_no_server():
+    done = run([*ours(f"127.0.0.1:{free_port()}"), "-waitforconnection", "version"])
+    assert done.returncode == 0 and re.fullmatch(r"ZooKeeper CLI version: \S+\n", done.stdout)

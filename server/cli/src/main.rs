@@ -50,7 +50,9 @@ fn run(mut options: Options) -> u8 {
         }
     }
     let (command, json) = (options.command.clone(), options.json);
-    if !json {
+    let needs_server = command != ["version"];
+    options.wait &= needs_server;
+    if !json && needs_server {
         // A closed standard output is noticed at the first result.
         let _ = writeln!(io::stdout(), "Connecting to {}", options.address);
     }

@@ -120,7 +120,7 @@ fn collect(sources: &Sources) -> Result<(Settings, String), Vec<Diagnostic>> {
 }
 
 pub(super) fn file_name(sources: &Sources) -> String {
-    sources.file.as_ref().map_or_else(|| "configuration".to_owned(), |file| file.display().to_string())
+    sources.file.as_ref().map_or_else(|| "without --config".to_owned(), |file| file.display().to_string())
 }
 
 /// The text of the file.

@@ -114,3 +114,11 @@ fn the_data_of_a_healthy_standalone_server_causes_no_warning() {
     assert_eq!(member.terminate(), Some(0));
     assert!(!member.log().contains("repaired"));
 }
+
+/// Fault: the line began with "configuration: configuration:".
+#[test]
+fn a_missing_setting_without_a_file_names_the_flag() {
+    let output = server(&["aside", "-DtickTime=500"]).env_clear().output().expect("aside");
+    let text = String::from_utf8_lossy(&output.stderr);
+    assert!(text.contains("configuration: without --config: dataDir"), "{text}");
+}

@@ -224,6 +224,12 @@ impl Inquiry {
         if !silent.is_empty() && self.until > now {
             return None;
         }
+        if !silent.is_empty() {
+            let absent = listed(&silent);
+            return Some(refused(format!(
+                "without this member no leader has a quorum: no answer from server {absent}. Start or unfence server {absent}"
+            )));
+        }
         let known: Vec<ServerId> = self.answers.keys().copied().collect();
         Some(refused(format!(
             "without this member no leader has a quorum: of the voters that answered ([{}]), too few follow a leader",
