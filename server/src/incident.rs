@@ -101,7 +101,7 @@ fn ensemble(command: &Incident<MembersArgs>) -> anyhow::Result<Ensemble> {
             Some(config.my_id.0),
             async move |question| {
                 let dir = dir.clone();
-                spawn_blocking(move || over_socket(&dir, &question)).await?
+                spawn_blocking(move || over_socket(&dir, &question, SOCKET_LIMIT)).await?
             },
         ));
         let others = config
@@ -137,7 +137,7 @@ fn flags(args: &MembersArgs) -> Vec<String> {
     all.flat_map(|(flag, value)| [flag.to_owned(), value]).collect()
 }
 
-fn over_socket(dir: &Path, question: &[u8]) -> anyhow::Result<Bytes> {
+pub(crate) fn over_socket(dir: &Path, question: &[u8], limit: Duration) -> anyhow::Result<Bytes> {
     let connected = with_socket_path(dir, |path| UnixStream::connect(path));
     let mut stream = connected.map_err(|error| match error.kind() {
         ErrorKind::NotFound | ErrorKind::ConnectionRefused => {
@@ -145,7 +145,7 @@ fn over_socket(dir: &Path, question: &[u8]) -> anyhow::Result<Bytes> {
         }
         _ => anyhow!("cannot use the control socket in {}: {error}", dir.display()),
     })?;
-    stream.set_read_timeout(Some(SOCKET_LIMIT))?;
+    stream.set_read_timeout(Some(limit))?;
     stream.write_all(&[SOCKET_WORD.as_bytes(), question].concat())?;
     stream.shutdown(std::net::Shutdown::Write)?;
     let mut answer = Vec::new();

@@ -2,6 +2,7 @@
 //! in which it was slow. Each list keeps only its newest entries, and all of it ends with the process.
 
 use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -14,6 +15,7 @@ use zk_member_api::insight::{
 
 use crate::clock::{Clock, millis};
 use crate::net::connections::ConnView;
+use crate::synchronization::Synchronization;
 
 const ABSENCES_MAX: usize = 32;
 const SESSIONS_MAX: usize = 4096;
@@ -36,6 +38,7 @@ struct Lists {
     role: Option<(i64, Option<i64>)>,
     /// The last epoch whose leader is known to have handed over.
     handed_over: Option<i64>,
+    synchronization: Option<Arc<Synchronization>>,
 }
 
 fn push<T>(list: &mut VecDeque<T>, most: usize, entry: T) {
@@ -115,7 +118,9 @@ impl Record {
                     lists.leave((epoch, None), Cause::Started, "the process has started", 0);
                 }
             }
+            Observation::Received => lists.synchronization = None,
             Observation::LeftRole { why, cause } => {
+                lists.synchronization = None;
                 if let Some(role) = lists.role {
                     lists.leave(role, cause_of(*cause), why, now);
                 }
@@ -153,6 +158,15 @@ impl Record {
     /// The id of the election that is under way here.
     pub(crate) fn election(&self) -> Option<i64> {
         self.lists.lock().open().map(|open| open.epoch)
+    }
+
+    pub(crate) fn synchronizes(&self, synchronization: Arc<Synchronization>) {
+        self.lists.lock().synchronization = Some(synchronization);
+    }
+
+    /// What this member gets from a leader now.
+    pub(crate) fn synchronization(&self) -> Option<String> {
+        self.lists.lock().synchronization.as_ref().map(ToString::to_string)
     }
 
     /// A trouble has just ended.
@@ -218,7 +232,7 @@ impl Record {
     }
 
     /// All about the `wanted` sessions, or all expiries if none is wanted. `open` are the present connections.
-    pub(crate) fn sessions(&self, wanted: &BTreeSet<Session>, open: &[std::sync::Arc<ConnView>]) -> Sessions {
+    pub(crate) fn sessions(&self, wanted: &BTreeSet<Session>, open: &[Arc<ConnView>]) -> Sessions {
         // A connection that waits for its session has no story yet.
         let present = open.iter().filter(|view| view.was_accepted()).filter_map(|view| {
             let session =

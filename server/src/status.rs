@@ -3,13 +3,16 @@
 
 use std::io::{self, BufRead as _, BufReader, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs as _};
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, bail};
 use serde_json::json;
 use tokio_rustls::rustls::StreamOwned;
+use zk_member_api::insight::{Question, Reply, State};
 
 use crate::config::{self, Config};
+use crate::incident::over_socket;
 use crate::tls::TlsClient;
 
 /// For the connection, and for each read.
@@ -31,8 +34,11 @@ pub fn print(config: &Config, as_json: bool, out: &mut dyn Write) -> anyhow::Res
         .or(config.protection.secure_client_port.as_ref())
         .context("the configuration has no client port")?;
     let host = if address.is_wildcard() { "localhost" } else { &address.host };
+    let answer = ask(host, address.port, secure);
+    // Probes look for words such as `leader` on standard output, so the reason goes only into the error.
+    let verdict = if answer.is_ok() { "It does not serve clients" } else { "It is probably not running" };
+    let mode = answer.and_then(|mode| mode.with_context(|| why_not_serving(&config.storage.data_dir)));
     if as_json {
-        let mode = ask(host, address.port, secure);
         let (name, error) = (
             mode.as_ref().ok().map(|line| &line[MODE.len()..]),
             mode.as_ref().err().map(|error| format!("{error:#}")),
@@ -45,12 +51,29 @@ pub fn print(config: &Config, as_json: bool, out: &mut dyn Write) -> anyhow::Res
         return mode.map(drop);
     }
     writeln!(out, "Client port found: {}. Client address: {host}. Client SSL: {secure}.", address.port)?;
-    let mode = ask(host, address.port, secure);
-    writeln!(out, "{}", mode.as_deref().unwrap_or("Error contacting service. It is probably not running."))?;
+    writeln!(out, "{}", mode.as_deref().unwrap_or(&format!("Error contacting service. {verdict}.")))?;
     mode.map(drop)
 }
 
-fn ask(host: &str, port: u16, secure: bool) -> anyhow::Result<String> {
+/// Asks the member on its control socket.
+fn why_not_serving(data_dir: &Path) -> String {
+    let ask = || {
+        let answer = over_socket(data_dir, &serde_json::to_vec(&Question::State)?, TIMEOUT)?;
+        anyhow::Ok(serde_json::from_slice::<Reply<State>>(&answer)?)
+    };
+    match ask() {
+        Ok(Ok(State { obstacle: Some(obstacle), .. })) => format!("the server {obstacle}"),
+        Ok(Ok(State { synced: true, .. })) => "the server has just begun to serve: ask again".to_owned(),
+        Ok(Ok(_)) => {
+            "the server has no quorum: start the other voters, or run `zk-server why election`".to_owned()
+        }
+        _ => "the server does not serve clients: to see why, read its log, or run this command as its user"
+            .to_owned(),
+    }
+}
+
+/// The line with the mode. None if the server answers and does not serve.
+fn ask(host: &str, port: u16, secure: bool) -> anyhow::Result<Option<String>> {
     let mut connected = Err(io::ErrorKind::AddrNotAvailable.into());
     for address in (host, port).to_socket_addrs()? {
         connected = connected.or_else(|_: io::Error| TcpStream::connect_timeout(&address, TIMEOUT));
@@ -68,7 +91,7 @@ fn ask(host: &str, port: u16, secure: bool) -> anyhow::Result<String> {
     mode(StreamOwned::new(connection, socket))
 }
 
-fn mode(mut stream: impl Read + Write) -> anyhow::Result<String> {
+fn mode(mut stream: impl Read + Write) -> anyhow::Result<Option<String>> {
     stream.write_all(b"srvr")?;
     let mut answer = BufReader::new(stream.take(ANSWER_MAX));
     if answer.fill_buf().context(NO_ANSWER)?.is_empty() {
@@ -77,11 +100,8 @@ fn mode(mut stream: impl Read + Write) -> anyhow::Result<String> {
     for line in answer.lines() {
         let line = line?;
         if line.starts_with(MODE) {
-            return Ok(line);
+            return Ok(Some(line));
         }
     }
-    bail!(
-        "the server runs but does not serve clients: it is starting, has no quorum, is fenced, has damaged or wrong data, or \
-         its disk is full or slow. Its log names the cause"
-    )
+    Ok(None)
 }

@@ -1,9 +1,6 @@
 """A bit flips in the memory of a running member. Fault: the member served the wrong znode, and wrote it into its snapshots."""
 
-import contextlib
-import os
 import re
-import signal
 import struct
 import subprocess
 from collections.abc import Iterator
@@ -12,29 +9,11 @@ from pathlib import Path
 import pytest
 from kazoo.security import OPEN_ACL_UNSAFE, make_acl
 from zkharness.clients import client
+from zkharness.flipped_bits import flip
 from zkharness.servers import OURS, Ensemble, Member, server_binary, wait_until
 from zkharness.variants import slow
 
 PATH, DATA, USER = "/a-name-to-flip", b"some data to flip", "a-user-to-flip:hash"
-
-
-def flip(member: Member, marker: bytes) -> None:
-    """Flips a bit in each copy of `marker`, because only the server knows which one is in its tree."""
-    member.signal(signal.SIGSTOP)
-    heaps = re.findall(r"^(\w+)-(\w+) rw-p 0+ 00:00 ", Path(f"/proc/{member.pid}/maps").read_text(), re.M)
-    step, flipped = 1 << 20, 0
-    unused = bytes(step + len(marker))
-    with open(f"/proc/{member.pid}/mem", "r+b", buffering=0) as memory:
-        for start, end in ((int(start, 16), int(end, 16)) for start, end in heaps):
-            for at in range(start, end, step):
-                piece, found = b"", -1
-                # A guard page cannot be read.
-                with contextlib.suppress(OSError):
-                    piece = os.pread(memory.fileno(), min(len(unused), end - at), at)
-                while piece != unused and (found := piece.find(marker, found + 1)) >= 0:
-                    flipped += os.pwrite(memory.fileno(), bytes([marker[0] ^ 2]), at + found)
-    member.signal(signal.SIGCONT)
-    assert flipped
 
 
 def znode(member: Member) -> tuple[object, object]:

@@ -179,6 +179,8 @@ pub enum Keep {
         name: String,
         /// A node or a committed zxid that proves the difference, if this synchronization shows one.
         differs_at: Option<Arc<str>>,
+        /// Set if a quorum has another tree from the same transactions: the wall clock. The copy is a quarantine then.
+        outvoted_ms: Option<i64>,
     },
     /// The end of the log, which is not known to be committed. It stays until a person deletes it. Bound: the
     /// transactions that are in memory and not applied.
@@ -262,6 +264,14 @@ pub enum Observation {
         from: Zxid,
         to: Zxid,
     },
+    /// This member has begun to synchronize over `link`.
+    Receiving {
+        link: LinkId,
+        mode: SyncMode,
+        why: &'static str,
+    },
+    /// This member has applied the history of its leader.
+    Received,
     Serving {
         epoch: Epoch,
         zxid: Zxid,
@@ -282,6 +292,8 @@ pub enum Observation {
         expected: i64,
         actual: i64,
     },
+    /// Other members have shown the data of this member to be wrong.
+    Diverged(String),
     DiskFault(String),
     /// A quorum of the other members has had a transaction for this long, and the disk has not logged it.
     SlowDisk {

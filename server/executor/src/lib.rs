@@ -24,6 +24,9 @@ const HEALS: &str = "the other voters can repair this member in a resync or a re
     data.unusable=wait, then run `zk-server resync`. If none of them has the lost writes, run `zk-server trust` on each member that \
     says this, beginning with the longest history";
 
+const NEEDS_COPY: &str = "the leader never had the data of this member, and the member joins only when it has a copy: \
+    make room on the disk, or run `zk-server resync`";
+
 pub type Loaded = Recovered<(DataTree, Replayed)>;
 
 /// The program around the store.
@@ -208,13 +211,15 @@ fn keep<D: Disk>(store: &mut Store<D>, keep: &Keep) -> Result<(), StoreError> {
             );
         }
         Keep::Covered => store.cover_quarantine()?,
-        Keep::History { name, differs_at } => {
-            let directories = store.keep_history(name).inspect_err(|_| {
-                    error!(
-                        "the leader never had the data of this member, and the member joins only when it has a copy: \
-                         make room on the disk, or run `zk-server resync`"
-                    );
-                })?;
+        Keep::History { name, outvoted_ms: Some(now_ms), .. } => {
+            let directories = store.keep_outvoted(name, *now_ms).inspect_err(|_| error!("{NEEDS_COPY}"))?;
+            warn!(
+                ?directories,
+                "a quorum has outvoted this member: it copies its files to a quarantine, and takes the leader's data"
+            );
+        }
+        Keep::History { name, differs_at, outvoted_ms: None } => {
+            let directories = store.keep_history(name).inspect_err(|_| error!("{NEEDS_COPY}"))?;
             warn!(
                 ?directories,
                 differs_at = differs_at.as_deref(),

@@ -137,7 +137,12 @@ pub(crate) fn run(survey: &Survey<'_>, limit: usize) -> anyhow::Result<Report> {
         .filter_map(|state| Some((state.id, state.value.absences.last().filter(|last| last.end.is_none())?)));
     let apart =
         apart.filter(|_| !is_open).map(|(id, absence)| format!("{}: {}", survey.name(id), account(absence)));
+    let obstacles = survey
+        .states
+        .iter()
+        .filter_map(|state| Some(format!("{} {}", survey.name(state.id), state.value.obstacle.as_ref()?)));
     let notes: Vec<String> = apart
+        .chain(obstacles)
         .chain(survey.ensemble.last_ends.iter().map(|(member, end)| format!("{member} {end}")))
         .collect();
     notes.iter().for_each(|note| report.line(note));

@@ -5,9 +5,7 @@
 use std::collections::BTreeMap;
 use std::fmt::{Display, Write};
 
-use zk_core::facts::Facts;
-
-use super::context::Admin;
+use super::context::{Admin, Picture};
 use super::monitor::{self, NamedSummary, Number};
 use super::viewer::Viewer;
 use super::{process, quota};
@@ -19,10 +17,11 @@ pub(super) const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8"
 const CERTIFICATES: &str = "tls_certificate_expiry_timestamp_seconds";
 
 /// All metrics as text. Writing to a string cannot fail, so the results are ignored.
-pub(super) fn prometheus(admin: &Admin, facts: &Facts, viewer: &Viewer) -> String {
+pub(super) fn prometheus(admin: &Admin, picture: &Picture, viewer: &Viewer) -> String {
     let mut out = String::new();
-    let own = monitor::own_gauges(admin, facts);
-    for (name, value) in monitor::gauges(admin, facts).into_iter().chain(own) {
+    let own =
+        monitor::own_gauges(admin, &picture.facts).into_iter().chain(monitor::health_gauges(admin, picture));
+    for (name, value) in monitor::gauges(admin, &picture.facts).into_iter().chain(own) {
         single(&mut out, "gauge", name, value);
     }
     certificates(&mut out, admin);

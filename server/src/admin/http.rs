@@ -141,9 +141,9 @@ async fn metrics(
     headers: HeaderMap,
 ) -> impl IntoResponse {
     let proven = authority(&admin, &caller, &headers).await.ok();
-    let facts = admin.picture().await.facts;
+    let picture = admin.picture_with_disk().await;
     let viewer = Viewer::new(&admin, caller.address().ip(), proven.as_ref());
-    let text = spawn_blocking(move || exposition::prometheus(&admin, &facts, &viewer)).await;
+    let text = spawn_blocking(move || exposition::prometheus(&admin, &picture, &viewer)).await;
     let status = if text.is_ok() { StatusCode::OK } else { StatusCode::INTERNAL_SERVER_ERROR };
     (status, [(CONTENT_TYPE, exposition::CONTENT_TYPE)], text.unwrap_or_default())
 }

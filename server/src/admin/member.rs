@@ -52,13 +52,17 @@ fn resync_facts(resync: &Resync, wall_ms: i64) -> ResyncFacts {
 
 /// The answer, from data that [`Admin::picture_with_disk`] has just read.
 pub(super) fn member(admin: &Admin, facts: &Facts) -> Value {
+    serde_json::to_value(member_facts(admin, facts))
+        .unwrap_or_else(|failure| json!({ "error": failure.to_string() }))
+}
+
+pub(super) fn member_facts(admin: &Admin, facts: &Facts) -> MemberFacts {
     let my_id = admin.config.my_id;
     let members = admin.members.committed();
-    let voters = members.as_ref().map_or(vec![my_id.0], |members| ids(members.voters()));
     let disk = admin.disk.last();
     let (epochs, usage) = (disk.epochs, disk.usage);
     let flags_off = why_no_keeper_features(&admin.shared, &admin.config.peer.rules).filter(|_| facts.serving);
-    let member = MemberFacts {
+    MemberFacts {
         error: None,
         version: env!("CARGO_PKG_VERSION").to_owned(),
         boot_id: admin.boot_id.clone(),
@@ -74,7 +78,7 @@ pub(super) fn member(admin: &Admin, facts: &Facts) -> Value {
         zxid_committed: Zxid(facts.zxid_committed.0),
         zxid_applied: Zxid(facts.zxid_applied.0),
         synced: facts.serving,
-        voters,
+        voters: members.as_ref().map_or(vec![my_id.0], |members| ids(members.voters())),
         observers: ids(members.iter().flat_map(|members| members.observers())),
         synced_voters: synced(facts, my_id.0, true),
         synced_observers: synced(facts, my_id.0, false),
@@ -107,8 +111,8 @@ pub(super) fn member(admin: &Admin, facts: &Facts) -> Value {
         no_history: facts.no_history,
         following: Some(admin.config.following.is_some()),
         resync: facts.resync.as_ref().map(|resync| resync_facts(resync, admin.clock.now().wall_ms)),
-        last_fault: None,
-        synchronization: None,
+        last_fault: admin.storage.faults.last(),
+        synchronization: admin.record.synchronization(),
         reload: Some(admin.config.live.get().facts.clone()),
         heals_alone: Some(admin.shared.heals_alone.load(Ordering::Relaxed)),
         zone: admin.config.peer.rules.keeper_extensions.then(|| admin.shared.zone.read().to_string()),
@@ -120,8 +124,7 @@ pub(super) fn member(admin: &Admin, facts: &Facts) -> Value {
         connections: admin.connections.count() as u64,
         outstanding: facts.outstanding,
         absences: Some(admin.record.absences(ABSENCES_SHOWN)),
-    };
-    serde_json::to_value(member).unwrap_or_else(|failure| json!({ "error": failure.to_string() }))
+    }
 }
 
 fn ids(servers: impl Iterator<Item = zk_jute::ServerId>) -> Vec<i64> {

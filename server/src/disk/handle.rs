@@ -37,6 +37,8 @@ pub(super) enum Message {
     Reserve,
     /// Writes the record of promises and the file of the members again if they are damaged.
     Scrub,
+    /// Record that the data of this member has proved wrong.
+    Diverged,
     /// Asks which files and transactions should be on disk.
     Claims(SyncSender<Option<Claims>>),
     /// The snapshots that a purge keeps are verified, or could not be.
@@ -74,6 +76,11 @@ impl StorageHandle {
     /// Removes old logs and snapshots now.
     pub fn purge(&self, reply: PurgeReply) {
         self.send(Message::Purge(Some(reply)));
+    }
+
+    /// Records that the data of this member has proved wrong.
+    pub fn note_divergence(&self) {
+        self.send(Message::Diverged);
     }
 
     /// What should be on disk. `None` if the storage thread has not loaded the data, or does not answer.

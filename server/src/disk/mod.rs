@@ -147,6 +147,7 @@ impl Storage {
 
     /// Runs for ever.
     pub fn run(mut self) {
+        self.status.faults.load(&self.config.data_dir);
         self.protect_members();
         self.monitor.start();
         loop {
@@ -199,6 +200,11 @@ impl Storage {
                 self.scrub_members();
                 self.scrub_record();
                 self.scrub_marks();
+            }
+            Message::Diverged => {
+                if let Err(error) = self.status.faults.note_divergence(&self.config.data_dir) {
+                    warn!(%error, "cannot write the time of the divergence, so a restart forgets it");
+                }
             }
             Message::Claims(reply) => {
                 // The receiver is gone if the caller stopped waiting.
@@ -360,23 +366,20 @@ impl Storage {
 
     fn report(&mut self, io: IoId, result: Result<Persisted, StoreError>) {
         let result = result.map_err(|error| {
-            error!(%error, "disk operation failed");
             self.failed = true;
-            match (zk_executor::failure(&self.store, &error, self.config.heals), &error) {
-                (DiskError::Corrupt(text), StoreError::Access { file, .. }) => {
-                    DiskError::Corrupt(text + &owner(file))
-                }
-                (DiskError::Damaged(text, damage), _) if !damage.diverged => {
-                    self.status.count_scrub_fault();
-                    DiskError::Damaged(text, damage)
-                }
-                (other, _) => other,
+            let mut failure = zk_executor::failure(&self.store, &error, self.config.heals);
+            match (&mut failure, &error) {
+                // The disk is not the cause, and the core reports the divergence.
+                (DiskError::Damaged(_, damage), _) if damage.diverged => return failure,
+                (DiskError::Damaged(..), _) => self.status.count_scrub_fault(),
+                (DiskError::Corrupt(text), StoreError::Access { file, .. }) => *text += &owner(file),
+                _ => {}
             }
+            error!(%error, "disk operation failed");
+            self.metrics.unrecoverable_errors.add(1);
+            failure
         });
         self.status.full.store(matches!(result, Err(DiskError::NoSpace(_))), Ordering::Relaxed);
-        if result.is_err() {
-            self.metrics.unrecoverable_errors.add(1);
-        }
         self.driver.input(Input::Persisted { io, result });
     }
 }

@@ -7,9 +7,11 @@ use std::time::{Instant, UNIX_EPOCH};
 use parking_lot::Mutex;
 use zk_core::input::Room;
 use zk_jute::Zxid;
+use zk_member_api::FaultKind;
 use zk_store::{AsideKind, FileDisk, StoreConfig, aside_of};
 
 use crate::config::StorageConfig;
+use crate::faults::Faults;
 
 /// Free space below which the disk counts as full: one extension of the log, and the epoch files.
 const FULL_BELOW: u64 = 1 << 20;
@@ -27,6 +29,7 @@ pub struct StorageStatus {
     room: Mutex<Room>,
     pub(super) self_check: Mutex<Option<SelfCheck>>,
     scrub_faults: AtomicU64,
+    pub(crate) faults: Faults,
     last_cut_seconds: AtomicU64,
 }
 
@@ -85,6 +88,7 @@ impl StorageStatus {
     }
 
     pub(super) fn count_scrub_fault(&self) {
+        self.faults.note(FaultKind::DamagedFiles);
         self.scrub_faults.fetch_add(1, Ordering::Relaxed);
     }
 

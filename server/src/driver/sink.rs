@@ -30,6 +30,7 @@ use crate::net::log_limit::LogLimit;
 use crate::ports::election_port::ElectionPort;
 use crate::ports::quorum_port::QuorumPort;
 use crate::record::Record;
+use crate::synchronization::Synchronization;
 
 const UNCONFIRMED: &str = "this member was emptied or has gone back, and votes after initLimit without the absent voters: writes \
     that only they have may be lost. Start them: they keep such writes, and `zk-server aside` lists those";
@@ -279,13 +280,30 @@ impl DriverSink {
     fn observe(&mut self, observation: Observation) {
         self.metrics.observe(&observation);
         let after_epoch = self.record.observe(&observation);
+        match &observation {
+            Observation::RoleChanged { role, .. } => {
+                if let Some(quorum) = &self.quorum {
+                    quorum.follows.send_replace(*role == Role::Following);
+                }
+            }
+            Observation::Receiving { link, mode, why } => {
+                if let Some(link) = self.links.get(link) {
+                    self.record.synchronizes(Synchronization::begin(*mode, why, link, after_epoch));
+                }
+            }
+            Observation::Diverged(_) => self.storage.note_divergence(),
+            _ => {}
+        }
+        self.log(observation, after_epoch);
+    }
+
+    fn log(&mut self, observation: Observation, after_epoch: Option<i64>) {
         match observation {
             Observation::RoleChanged { role, epoch, .. } => {
                 info!(%role, epoch = epoch.get(), after_epoch, "role changed");
-                if let Some(quorum) = &self.quorum {
-                    quorum.follows.send_replace(role == Role::Following);
-                }
             }
+            Observation::Receiving { .. } | Observation::Received => {}
+            Observation::Diverged(why) => error!(reason = why, "the data of this member is wrong"),
             Observation::ElectionFinished { leader, zxid } => {
                 info!(leader = leader.0, %zxid, after_epoch, "election finished")
             }

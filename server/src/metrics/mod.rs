@@ -197,6 +197,9 @@ impl Metrics {
             | Observation::Configured { .. }
             | Observation::Audited(_)
             | Observation::MemoryGuard { .. }
+            | Observation::Receiving { .. }
+            | Observation::Received
+            | Observation::Diverged(_)
             | Observation::Note(_) => {}
         }
     }

@@ -4,6 +4,7 @@
 use std::collections::VecDeque;
 use std::io;
 use std::pin::pin;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll, Waker, ready};
 use std::time::Instant;
@@ -34,6 +35,7 @@ pub struct Link {
     /// None while the link is not open. Lock it before the queue.
     wire: Mutex<Option<Wire>>,
     queue: Mutex<Queue>,
+    received_bytes: AtomicUsize,
     /// Tells the reader to end.
     closed: Notify,
     /// Requests have a budget of their own, so that they cannot hold back acknowledgements.
@@ -113,6 +115,7 @@ impl Link {
         Arc::new(Self {
             wire: Mutex::default(),
             queue: Mutex::default(),
+            received_bytes: AtomicUsize::new(0),
             closed: Notify::new(),
             requests: Budget::new(requests),
             others: Budget::new(others),
@@ -278,7 +281,14 @@ impl Link {
         buffer: &mut BytesMut,
     ) -> Poll<io::Result<usize>> {
         let mut wire = self.wire.lock();
-        pin!(wire.as_mut().ok_or(io::ErrorKind::NotConnected)?.stream.read_buf(buffer)).poll(context)
+        let stream = &mut wire.as_mut().ok_or(io::ErrorKind::NotConnected)?.stream;
+        let bytes = ready!(pin!(stream.read_buf(buffer)).poll(context))?;
+        self.received_bytes.fetch_add(bytes, Ordering::Relaxed);
+        Poll::Ready(Ok(bytes))
+    }
+
+    pub(crate) fn received_bytes(&self) -> usize {
+        self.received_bytes.load(Ordering::Relaxed)
     }
 
     /// Ends the reader now, and the writer when the queue is sent.

@@ -58,6 +58,7 @@ use crate::driver::Driver;
 use crate::driver::audit_queue::AuditQueue;
 use crate::driver::sink::DriverSink;
 use crate::driver::worker::Worker;
+use crate::faults::record_memory_damage;
 use crate::handle::Handle;
 use crate::lifecycle::{self, Lifecycle};
 use crate::load::Viewers;
@@ -189,6 +190,7 @@ pub struct Running {
 /// Starts a server in this process. The caller may drop the future: it waits only before it changes data.
 pub async fn launch(sources: Sources) -> Result<Running, StartError> {
     let (config, security, ports) = prepare(sources.clone()).await?;
+    record_memory_damage(config.storage.data_dir.clone());
     let (lifecycle, announce) = Lifecycle::new();
     let audited = config.peer.rules.audit;
     let server = Server::build(config, security, &lifecycle, announce)?;

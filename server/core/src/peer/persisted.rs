@@ -132,7 +132,10 @@ impl Peer {
         // The adapter also reports the operations after the failed one. The first report was handled.
         let Some(cutting) = self.base.io.fail(io) else { return };
         self.act_failed(parts, io, &error);
-        parts.out.emit(Effect::Observe(Observation::DiskFault(error.to_string())));
+        parts.out.emit(Effect::Observe(match &error {
+            DiskError::Damaged(text, damage) if damage.diverged => Observation::Diverged(text.clone()),
+            _ => Observation::DiskFault(error.to_string()),
+        }));
         // If the disk fails during a stop, the process ends without a clean marker.
         let reading = matches!(self.role, RoleState::Loading) && self.drain.is_some();
         let stopping = matches!(self.role, RoleState::Stopping) || reading;

@@ -4,11 +4,14 @@ use zk_jute::SessionId;
 
 use super::ephemeral::EphemeralType;
 
+/// The message of the panic begins with this text.
+pub const DAMAGED_MEMORY: &str = "the memory of this process is damaged";
+
 #[track_caller]
 pub(super) fn require_intact(is_intact: bool, what: &str) {
     assert!(
         is_intact,
-        "the memory of this process is damaged: {what} has changed without a write. Start it again, so that it reads its files. \
+        "{DAMAGED_MEMORY}: {what} has changed without a write. Start it again, so that it reads its files. \
          If this repeats, test the memory of this machine"
     );
 }

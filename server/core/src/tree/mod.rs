@@ -66,6 +66,7 @@ pub use ephemeral::{
 };
 pub(crate) use footprint::node_footprint;
 pub use image::TreeBuilder;
+pub use intact::DAMAGED_MEMORY;
 pub(crate) use intact::require_owner;
 pub use keeper_read::process_keeper_read;
 pub use lineage::Outline;

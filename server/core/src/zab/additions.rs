@@ -30,7 +30,7 @@ pub(super) const DIVERGED: Flag = Flag("diverged");
 pub(super) const COMPARES: Flag = Flag("compares");
 /// DIFF and TRUNC: the leader's tree contradicts its log, so a transaction of that log may be wrong.
 pub(super) const IN_DOUBT: Flag = Flag("tree-doubt");
-/// UPTODATE: a quorum of witnesses has the leader's tree, and the learner has another.
+/// NEWLEADER: a quorum of witnesses has the leader's tree. UPTODATE: the same, and the learner has another.
 pub(super) const OUTVOTED: Flag = Flag("outvoted");
 /// NEWLEADER, and each PING of a leader with a [`TreeReport`]: its tree is proven, so a copy of it is a witness.
 pub(super) const PROVEN: Flag = Flag("tree-proven");

@@ -10,6 +10,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use zk_jute::epochs::{Contains, EpochTable, Point};
 use zk_jute::txn::{LoggedTxn, Txn};
 use zk_jute::{Epoch, OpCode, Zxid};
 
@@ -28,6 +29,8 @@ pub(crate) struct OwnHistory {
     committed: Zxid,
     tentative: bool,
     refuted: Option<Refutation>,
+    epochs: EpochTable,
+    may_have_forked: bool,
 }
 
 impl OwnHistory {
@@ -41,6 +44,8 @@ impl OwnHistory {
             tentative: base.is_tentative(),
             tail,
             refuted: base.standing.refuted(),
+            epochs: journal.epochs().clone(),
+            may_have_forked: base.standing.may_have_forked(),
         }
     }
 
@@ -74,7 +79,8 @@ impl OwnHistory {
     /// its own tree first, or each transaction of the tail copies the nodes that it changes.
     pub(crate) fn outlined(self) -> OutlinedHistory {
         let (uncommitted, end) = (self.tail_after(self.committed), self.end());
-        let Self { tree, tail, committed: committed_zxid, tentative, refuted, .. } = self;
+        let Self { tree, tail, committed: committed_zxid, tentative, refuted, epochs, may_have_forked } =
+            self;
         let tree = replayed(tree, tail.iter().take_while(|txn| txn.zxid() <= committed_zxid));
         let committed = Arc::new(tree.outline());
         let whole = if tree.last_processed() == end {
@@ -82,7 +88,16 @@ impl OwnHistory {
         } else {
             Arc::new(replayed(tree, tail.iter()).outline())
         };
-        OutlinedHistory { committed, whole, committed_zxid, uncommitted, tentative, refuted }
+        OutlinedHistory {
+            committed,
+            whole,
+            committed_zxid,
+            uncommitted,
+            tentative,
+            refuted,
+            epochs,
+            may_have_forked,
+        }
     }
 
     fn end(&self) -> Zxid {
@@ -110,21 +125,33 @@ pub(crate) struct OutlinedHistory {
     committed: Arc<Outline>,
     whole: Arc<Outline>,
     committed_zxid: Zxid,
-    uncommitted: Option<Keep>,
+    pub(crate) uncommitted: Option<Keep>,
     tentative: bool,
     refuted: Option<Refutation>,
+    epochs: EpochTable,
+    pub(crate) may_have_forked: bool,
 }
 
 impl OutlinedHistory {
+    /// True if the epochs of a leader prove that it has this history, apart from an end that is not known to be committed.
+    pub(crate) fn is_part_of(&self, leaders: &EpochTable, lacks_after: Option<Zxid>) -> bool {
+        let Some((last, earlier)) = self.epochs.rows().split_last() else { return false };
+        let zxid = lacks_after.unwrap_or(last.zxid);
+        zxid >= self.committed_zxid
+            && zxid.epoch() == last.zxid.epoch()
+            && leaders.contains(Point { zxid, ..*last }) == Contains::Yes
+            && earlier.iter().all(|end| leaders.lacks_after(*end).is_none())
+    }
+
     /// What to keep before `image` and the transactions `after` it replace this history. `lacks_after`: the leader says
     /// that it has none of this member's transactions after that zxid.
     pub(crate) fn replaced_by<'a>(
-        self,
+        &self,
         image: &DataTree,
         after: impl Iterator<Item = &'a Arc<LoggedTxn>>,
         lacks_after: Option<Zxid>,
     ) -> Option<Keep> {
-        let Self { committed, whole, committed_zxid, uncommitted, tentative, refuted } = self;
+        let Self { ref committed, ref whole, committed_zxid, tentative, refuted, .. } = *self;
         if !committed.has_data && !whole.has_data {
             return None;
         }
@@ -143,7 +170,7 @@ impl OutlinedHistory {
         if refuted == Some(Refutation::Fingerprint) || refuted.is_some() && !is_equal {
             return Some(all_of(state, None));
         }
-        uncommitted.filter(|_| lacks_after.is_some() || whole.contradiction(&leaders).is_some())
+        self.uncommitted.clone().filter(|_| lacks_after.is_some() || whole.contradiction(&leaders).is_some())
     }
 }
 
@@ -154,7 +181,7 @@ fn is_before(zxid: Zxid, later: Zxid) -> bool {
 
 /// Keeps the history that ends at `zxid` with `digest`.
 pub(crate) fn all_of((zxid, digest): (Zxid, i64), differs_at: Option<Arc<str>>) -> Keep {
-    Keep::History { name: format!("{:x}-{digest:x}", zxid.0), differs_at }
+    Keep::History { name: format!("{:x}-{digest:x}", zxid.0), differs_at, outvoted_ms: None }
 }
 
 fn replayed<'a>(mut tree: DataTree, txns: impl Iterator<Item = &'a Arc<LoggedTxn>>) -> DataTree {

@@ -39,6 +39,9 @@ pub struct State {
     pub synced: bool,
     /// False for a leader with `leaderServes=no`.
     pub takes_clients: bool,
+    /// What keeps this member from serving, as the rest of a sentence that begins with its name. None if it serves, or if it
+    /// only lacks a quorum.
+    pub obstacle: Option<String>,
     /// The ids of all members.
     pub members: Vec<i64>,
     /// Connections with a session.

@@ -222,10 +222,13 @@ impl World {
                 self.oracles.configured(id, members);
                 self.step_taken(Step::Configured, id, None);
             }
+            // The transcript has the leader's line about the synchronization.
+            Observation::Receiving { .. } | Observation::Received => return,
             Observation::ElectionFinished { .. }
             | Observation::HandOverLogged(_)
             | Observation::LinkFault { .. }
             | Observation::DiskFault(_)
+            | Observation::Diverged(_)
             | Observation::SlowDisk { .. }
             | Observation::DiskRecovered
             | Observation::Committed { .. }
@@ -235,6 +238,10 @@ impl World {
             | Observation::MemoryGuard { .. }
             | Observation::Note(_) => {}
         }
+        self.transcribe(id, observation);
+    }
+
+    fn transcribe(&mut self, id: i64, observation: &Observation) {
         if self.transcript.is_some() {
             self.say(&format!("{id} {}", observation_line(observation)));
         }
@@ -324,6 +331,8 @@ fn observation_line(observation: &Observation) -> String {
         Observation::Acknowledged { by, zxid } => format!("{by} has {zxid}"),
         Observation::MemoryGuard { full, .. } => format!("memory is full: {full}"),
         Observation::Unconfirmed(absent) => format!("goes on without {absent:?}"),
+        Observation::Diverged(why) => format!("has diverged: {why}"),
+        Observation::Receiving { .. } | Observation::Received => format!("{observation:?}"),
         Observation::Note(text) => text.to_string(),
     }
 }

@@ -5,6 +5,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use zk_core::client::{Tenant, TenantCounts, TenantLimits};
+use zk_core::facts::{Facts, Resync, Role};
+use zk_core::input::Room;
 use zk_jute::SessionId;
 use zk_member_api::Limits;
 use zk_member_api::insight::{ClientLoad, Load, Reply, Session, Sessions, State, TenantLoad, Unanswered};
@@ -16,6 +18,28 @@ use crate::load::Window;
 
 const WINDOW_MAX: Duration = Duration::from_secs(20);
 
+/// See [`State::obstacle`].
+fn obstacle(admin: &Admin, facts: &Facts) -> Option<String> {
+    Some(match (facts, admin.record.synchronization()) {
+        (Facts { serving: true, .. }, _) => return None,
+        (Facts { draining: true, .. }, _) => "is stopping".to_owned(),
+        (Facts { fence: Some(why), .. }, _) if why.is_empty() => "is fenced".to_owned(),
+        (Facts { fence: Some(why), .. }, _) => format!("is fenced: {why}"),
+        (Facts { unusable: Some(why), .. }, _) => format!("cannot use its data: {why}"),
+        (Facts { doubt: Some(doubt), .. }, _) => format!("must compare its data with others: {doubt}"),
+        (_, Some(synchronization)) => synchronization,
+        (Facts { waits: Some(why), .. }, _) => format!("waits: {why}"),
+        (Facts { resync: Some(Resync { error: Some(why), .. }), .. }, _) => {
+            format!("has failed to resync: {why}")
+        }
+        (Facts { disk_slow: true, .. }, _) => "has a slow disk".to_owned(),
+        _ if admin.storage.room() == Room::Critical => "has a full disk".to_owned(),
+        (Facts { role: Role::Loading, .. }, _) => "reads its files".to_owned(),
+        (Facts { no_history: true, .. }, _) => "has no data yet".to_owned(),
+        _ => return None,
+    })
+}
+
 pub(super) async fn state(admin: &Admin) -> State {
     let picture = admin.picture().await;
     let (facts, id) = (&picture.facts, admin.config.my_id.0);
@@ -24,6 +48,7 @@ pub(super) async fn state(admin: &Admin) -> State {
         role: role(facts),
         synced: facts.serving && !facts.read_only && !facts.disk_slow && !facts.draining && !picture.stale,
         takes_clients: admin.shared.is_serving(),
+        obstacle: obstacle(admin, facts),
         members: admin
             .members
             .committed()

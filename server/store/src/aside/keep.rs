@@ -6,14 +6,14 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use zk_jute::Zxid;
 
-use super::list::{Aside, AsideKind, list_aside};
+use super::list::{Aside, AsideKind, aside_of, list_aside};
 use super::manifest::{self, Hex, Manifest};
 use crate::disk::Disk;
 use crate::error::StoreError;
 use crate::files::{self, Window, copy_file};
 use crate::install::write_log;
 use crate::log::dump::dump_log;
-use crate::names::{self, ACCEPTED_EPOCH, CURRENT_EPOCH, CUT, KEPT, LOGS_ELSEWHERE, LOGS_HERE};
+use crate::names::{self, ACCEPTED_EPOCH, CURRENT_EPOCH, CUT, KEPT, LOGS_ELSEWHERE, LOGS_HERE, QUARANTINE};
 use crate::store::Store;
 
 impl<D: Disk> Store<D> {
@@ -24,6 +24,22 @@ impl<D: Disk> Store<D> {
     pub fn keep_history(&mut self, name: &str) -> Result<Vec<PathBuf>, StoreError> {
         self.roll()?;
         let kept = self.keep_as(&format!("{KEPT}{name}"), "a history that the leader never had");
+        self.fail_on_error(kept)
+    }
+
+    /// As [`Store::keep_history`], but the copy is a quarantine. Its name also has the time, which orders the quarantines.
+    ///
+    /// # Errors
+    /// As [`Store::sync`]. The history is unchanged.
+    pub fn keep_outvoted(&mut self, name: &str, now_ms: i64) -> Result<Vec<PathBuf>, StoreError> {
+        self.roll()?;
+        let (end, all) = (format!("-{name}"), aside_of(&self.disk, &self.cfg, AsideKind::Quarantine));
+        let name = match all.into_iter().find(|earlier| earlier.name.ends_with(&end)) {
+            Some(earlier) => Ok(earlier.name),
+            None => self.free_name(QUARANTINE, now_ms).map(|time| time + &end),
+        };
+        let kept =
+            name.and_then(|name| self.keep_as(&name, "a quorum had another tree from the same transactions"));
         self.fail_on_error(kept)
     }
 

@@ -142,3 +142,13 @@ fn the_forms_of_earlier_releases_are_listed_and_discarded() {
     assert_eq!(list_aside(&disk, &config()).expect("list"), []);
     assert_eq!(recovered(&disk).1.last_logged, zxid(1, 6));
 }
+
+#[test]
+fn a_second_attempt_of_an_outvoted_member_makes_no_second_quarantine() {
+    let disk = MemDisk::new();
+    let mut store = member(&disk, true);
+    for now_ms in [0, 5000] {
+        store.keep_outvoted("x", now_ms).expect("keep");
+    }
+    assert_eq!(aside(&disk, &cfg(true), AsideKind::Quarantine), ["quarantine-19700101T000000000Z-x"]);
+}

@@ -44,6 +44,8 @@ pub(crate) struct Standing {
     is_copy: bool,
     /// See [`Self::end_doubt`].
     compared: Option<Zxid>,
+    /// This process has had a role that compared its tree with others.
+    was_compared: bool,
     needs_image: bool,
     refuted: Option<Refutation>,
 }
@@ -139,6 +141,13 @@ impl Standing {
     /// `compared` begins a new doubt. Otherwise the member only reports a mismatch.
     pub(crate) const fn end_doubt(&mut self, compared: Option<Zxid>) {
         (self.doubt, self.compared) = (None, compared);
+        self.was_compared |= compared.is_some();
+    }
+
+    /// A standalone server can continue the files of a member with the zxids that the ensemble uses too. Its tree then fits its
+    /// log, and the first comparison of the next process fails.
+    pub(crate) const fn may_have_forked(&self) -> bool {
+        !self.was_compared && !self.contradicts_log()
     }
 
     pub(super) const fn compared(&self) -> Option<Zxid> {

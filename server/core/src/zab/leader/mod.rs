@@ -31,7 +31,7 @@ use zk_jute::{Epoch, ServerId, SessionId, Zxid};
 use self::comparison::Comparison;
 use self::reconfig_state::ReconfigState;
 use self::rounds::{Answer, Barrier, Rounds};
-use super::additions::{LOGS_RESUMPTIONS, PROPOSED, PROVEN, TreeReport};
+use super::additions::{LOGS_RESUMPTIONS, OUTVOTED, PROPOSED, PROVEN, TreeReport};
 use super::base::{Ctx, RoleEnd, RoleResult, expired_by};
 use super::io_stream::IoKind;
 use super::learner_handler::Agreement::{self, EpochAndEmptyHistory, EpochAndHistory};
@@ -301,6 +301,7 @@ impl Leader {
         let new_leader = with_data(PacketType::NewLeader, self.new_leader_zxid(), self.configuration(ctx));
         let new_leader = TreeReport::add_some(new_leader, self.report(ctx, committed));
         let new_leader = PROVEN.add_if(new_leader, self.comparison.is_proven());
+        let new_leader = OUTVOTED.add_if(new_leader, self.comparison.has_quorum);
         let waits = self.reconfig.holds_synchronization() || self.withholds_image(ctx, link, &logged);
         if let Some(handler) = self.handlers.get_mut(&link) {
             if waits {

@@ -10,7 +10,7 @@ use zk_jute::txn::LoggedTxn;
 use crate::acts::Mark;
 use crate::config::OnUnusable;
 use crate::doubt::Doubt;
-use crate::effect::PersistOp;
+use crate::effect::{Observation, PersistOp};
 use crate::mutants::mutant;
 use crate::role::EndCause;
 use crate::tree::DataTree;
@@ -23,6 +23,8 @@ use crate::zab::own_history::all_of;
 pub(super) struct Comparison {
     /// False for a Java server and an earlier release. An observer master is a leader here.
     leader_compares: bool,
+    /// A snapshot replaces a tree that contradicts its own files, and no digest has contradicted the leader.
+    is_disproved: bool,
     trial: Option<Trial>,
     outcome: Outcome,
 }
@@ -63,7 +65,7 @@ enum Outcome {
 
 impl Comparison {
     /// `first` is DIFF, TRUNC or SNAP. With `continues`, the log of this member is a beginning of the leader's now.
-    pub(super) fn begin(ctx: &Ctx<'_>, first: &QuorumPacket, continues: bool) -> Self {
+    pub(super) fn begin(ctx: &mut Ctx<'_>, first: &QuorumPacket, continues: bool) -> Self {
         let leader_compares = COMPARES.is_set(first) && ctx.base.compares_trees();
         let digests = match (IN_DOUBT.is_set(first), DIVERGED.is_set(first)) {
             (true, _) => LeadersDigests::InDoubt,
@@ -78,7 +80,20 @@ impl Comparison {
             digests,
             is_continued: false,
         });
-        Self { leader_compares, trial, outcome: Outcome::Abstains }
+        let is_disproved = !continues
+            && leader_compares
+            && digests == LeadersDigests::Fit
+            && ctx.base.standing.contradicts_log();
+        if is_disproved {
+            ctx.observe(Observation::Diverged(
+                "its tree does not fit its files, and the leader's does".to_owned(),
+            ));
+        }
+        Self { leader_compares, is_disproved, trial, outcome: Outcome::Abstains }
+    }
+
+    pub(super) const fn is_disproved(&self) -> bool {
+        self.is_disproved
     }
 
     pub(super) const fn leader_compares(&self) -> bool {
@@ -170,6 +185,7 @@ impl Comparison {
             && !leaders.trusted
             && !mutant!("loser_does_not_wait");
         if has_own_history || !is_outvoted && !waits {
+            ctx.observe(Observation::Diverged(why.clone()));
             return Err(ask_for_image(ctx, Some(Refutation::Fingerprint), &why));
         }
         if !is_outvoted {

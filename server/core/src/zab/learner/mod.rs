@@ -483,6 +483,7 @@ impl Learner {
 
     /// The history is applied.
     fn join(&mut self, ctx: &mut Ctx<'_>) {
+        ctx.observe(Observation::Received);
         ctx.base.publish_configuration(ctx.now);
         self.comparison.require_fit(ctx);
         if ctx.base.standing.doubt().is_none() {

@@ -19,13 +19,13 @@ use super::beside::Beside;
 use super::comparison::{Comparison, ask_for_image};
 use super::{Learner, Stage};
 use crate::config::Membership;
-use crate::effect::{Keep, PersistOp};
+use crate::effect::{Keep, Observation, PersistOp, SyncMode};
 use crate::mutants::mutant;
 use crate::tree::DataTree;
-use crate::zab::additions::{PROPOSED, read_epochs};
+use crate::zab::additions::{OUTVOTED, PROPOSED, read_epochs};
 use crate::zab::base::expired_by;
 use crate::zab::base::{Ctx, Refutation, RoleEnd, RoleResult};
-use crate::zab::own_history::OwnHistory;
+use crate::zab::own_history::{OutlinedHistory, OwnHistory};
 use crate::zab::packets::bare;
 
 /// Nodes that a slow machine outlines and frees in a millisecond. That time does not count as the leader's silence.
@@ -48,6 +48,7 @@ impl Learner {
                 self.lacks_after =
                     own.filter_map(|point| self.leaders_epochs.lacks_after(point)).chain(told).min();
                 self.stage = Stage::AwaitingImage(packet.zxid);
+                self.announce(ctx, packet.kind);
                 self.comparison = Comparison::begin(ctx, packet, false);
                 // A snapshot brings no watch events and no answers.
                 if !mutant!("holds_across_snap") {
@@ -68,9 +69,28 @@ impl Learner {
             PacketType::Trunc => self.truncate(ctx, packet.zxid)?,
             other => return Err(RoleEnd::because(format!("{other:?} where DIFF, TRUNC or SNAP was due"))),
         }
+        self.announce(ctx, packet.kind);
         self.comparison = Comparison::begin(ctx, packet, true);
         self.stage = Stage::Syncing;
         Ok(())
+    }
+
+    /// Reports the kind of the synchronization. A leader sends no reason, so this member derives it.
+    fn announce(&self, ctx: &mut Ctx<'_>, kind: PacketType) {
+        const AHEAD: &str = "the leader lacks the end of its log";
+        let (base, snap) = (&*ctx.base, SyncMode::Snap);
+        let is_empty = base.standing.no_history() || base.journal.appended() <= Zxid::ZERO;
+        let (mode, why) = match kind {
+            PacketType::Diff => (SyncMode::Diff, "the leader can continue its log"),
+            PacketType::Trunc => (SyncMode::Trunc, AHEAD),
+            _ if is_empty && base.resync.is_some() => (snap, "it has set its data aside"),
+            _ if is_empty => (snap, "it has no data"),
+            _ if base.standing.needs_image() => (snap, "its data may not fit the leader's history"),
+            _ if base.votable_zxid() == Zxid::NONE => (snap, "its files may be incomplete"),
+            _ if self.lacks_after.is_some() => (snap, AHEAD),
+            _ => (snap, "its log is too far from the leader's"),
+        };
+        ctx.observe(Observation::Receiving { link: self.link, mode, why });
     }
 
     /// Refuses a zxid of a later epoch than the leader's, which a leader cannot have.
@@ -117,7 +137,7 @@ impl Learner {
     }
 
     /// Enters the leader's epoch on disk, together with the image and every transaction that came after it if there is one.
-    fn persist_epoch(&mut self, ctx: &mut Ctx<'_>) -> RoleResult {
+    fn persist_epoch(&mut self, ctx: &mut Ctx<'_>, new_leader: &QuorumPacket) -> RoleResult {
         let current = self.epoch;
         let Some((image, own)) = self.image.take().zip(self.replaced.take()) else {
             ctx.base.io.submit(PersistOp::WriteCurrentEpoch(current), ctx.out);
@@ -127,12 +147,7 @@ impl Learner {
         let received = || ctx.base.journal.history(after, ctx.base.journal.appended());
         let tail = received().map(|txn| (txn.header.zxid, txn.bytes.clone())).collect();
         if let Some(keep) = own.replaced_by(&image, received(), self.lacks_after) {
-            // A member that has refuted the leader's history keeps its own whatever a load leaves out.
-            if matches!(keep, Keep::History { .. }) && ctx.base.standing.refuted().is_none() {
-                let shared = self.lacks_after.unwrap_or(ctx.base.known_committed());
-                require_in_memory(ctx, shared)?;
-            }
-            ctx.base.io.submit(PersistOp::Keep(keep), ctx.out);
+            self.keep_replaced(ctx, own, keep, OUTVOTED.is_set(new_leader))?;
         }
         if let Some(aside) = ctx.base.standing.quarantined() {
             if self.lacks_after.is_some_and(|last| last < aside.committed.zxid) {
@@ -148,6 +163,40 @@ impl Learner {
             return Ok(());
         }
         ctx.base.io.submit(PersistOp::InstallSnapshot { image, current, tail }, ctx.out);
+        Ok(())
+    }
+
+    /// Stores `keep` before a snapshot replaces `own`. If the same transactions have given a quorum another tree, no write is
+    /// lost, so the copy is a quarantine.
+    fn keep_replaced(
+        &self,
+        ctx: &mut Ctx<'_>,
+        own: OutlinedHistory,
+        mut keep: Keep,
+        has_quorum: bool,
+    ) -> RoleResult {
+        if let Keep::History { differs_at, outvoted_ms, .. } = &mut keep {
+            // A member that has refuted the leader's history keeps its own whatever a load leaves out.
+            let refuted = ctx.base.standing.refuted();
+            if refuted.is_none() {
+                require_in_memory(ctx, self.lacks_after.unwrap_or(ctx.base.known_committed()))?;
+            }
+            let differs = differs_at.is_some() || refuted.is_some() || self.comparison.is_disproved();
+            let has_diverged = differs && own.is_part_of(ctx.base.journal.epochs(), self.lacks_after);
+            // In the other two cases, the comparison has reported it.
+            if has_diverged && refuted != Some(Refutation::Fingerprint) && !self.comparison.is_disproved() {
+                ctx.observe(Observation::Diverged(
+                    "the leader has another tree from the same zxids".to_owned(),
+                ));
+            }
+            if has_diverged && has_quorum && !own.may_have_forked {
+                *outvoted_ms = Some(ctx.now.wall_ms);
+                if let Some(tail) = own.uncommitted.filter(|_| self.lacks_after.is_some()) {
+                    ctx.base.io.submit(PersistOp::Keep(tail), ctx.out);
+                }
+            }
+        }
+        ctx.base.io.submit(PersistOp::Keep(keep), ctx.out);
         Ok(())
     }
 
@@ -277,7 +326,7 @@ impl Learner {
         if mutant!("newleader_ack_early") {
             self.new_leader_durable(ctx);
         }
-        self.persist_epoch(ctx)
+        self.persist_epoch(ctx, packet)
     }
 
     /// On a narrow link, UPTODATE can be more than syncLimit behind the open proposals.
