@@ -19,17 +19,15 @@ from zkharness.flipped_bits import flip
 from zkharness.servers import OURS, Ensemble, Member, member_facts, server_binary, wait_until
 
 DIVERGED, MEMORY = "last_diverged_timestamp_seconds", "last_memory_damage_timestamp_seconds"
-HEALTHY = {"member_synced": 1, "epoch_files_healthy": 1} | dict.fromkeys(
-    ["member_diverged", "member_in_doubt", "member_data_unusable", "member_resync_failed", "kept_histories", "disk_full", "scrub_faults", DIVERGED, MEMORY], 0
-)
 Stage = Callable[..., Scene]
 
 
 def unusual(zoo: Scene, member: Member) -> dict[str, object]:
     """The gauges that differ from those of a healthy member."""
     with urlopen(f"http://{zoo.admin(member)}/metrics", timeout=10) as answer:
-        values = {series: int(value) for series, value in re.findall(r"^(\w+) (\d+)$", answer.read().decode(), re.M)}
-    return {series: "now" if 0 <= time.time() - values[series] < 300 else values[series] for series in HEALTHY if values[series] != HEALTHY[series]}
+        found = re.findall(r'^(scrub_faults|\w+(?=\{member))(?:\{member="[\d-]+"(?:,reason="(\w+)")?\})? (\d+)$', answer.read().decode(), re.M)
+    assert len(found) == 13, found
+    return {reason or series: "now" if 0 <= time.time() - int(value) < 300 else int(value) for series, reason, value in found if value != "0"}
 
 
 def facts(zoo: Scene, member: Member) -> Any:
@@ -92,7 +90,7 @@ def test_writes_of_a_standalone_server_are_kept_although_the_ensemble_has_their_
                 zk.create(f"/at-{member.sid}-", sequence=True)
     forked.stop()
     forked.config.write_text(config)
-    assert unusual(zoo, forked.start())["kept_histories"] == 1
+    assert unusual(zoo, forked.start())["HistoryKept"] == 1
 
 
 def test_a_running_member_keeps_a_write_that_a_quorum_has_lost(stage: Stage, tmp_path: Path) -> None:
@@ -112,7 +110,7 @@ def test_a_running_member_keeps_a_write_that_a_quorum_has_lost(stage: Stage, tmp
         assert not zk.exists("/lost")
     right.signal(signal.SIGCONT)
     wait_until(lambda: right.mode() == "follower", 60, "it joins")
-    assert unusual(zoo, right) == {"kept_histories": 1}
+    assert unusual(zoo, right) == {"HistoryKept": 1}
 
 
 def test_a_wrong_follower_reports_its_doubt_and_then_its_divergence(stage: Stage, tmp_path: Path) -> None:
@@ -122,13 +120,13 @@ def test_a_wrong_follower_reports_its_doubt_and_then_its_divergence(stage: Stage
     spoil(wrong)
     wrong.launch()
     wait_log(wrong, "takes no clients")
-    assert unusual(zoo, wrong) == {"member_synced": 0, "member_in_doubt": 1}
+    assert unusual(zoo, wrong) == {"NoLeader": 1, "DataInDoubt": 1}
     assert "the server must compare its data with others: its tree contradicts" in reason(wrong)
     assert "Start or unfence server 2, 3" in command(wrong, "resync").stderr
     for member in others:
         member.launch()
     wait_until(lambda: facts(zoo, wrong)["last_fault"], 60, "the divergence")
-    assert unusual(zoo, wrong) == {"member_synced": 0, "member_diverged": 1, "member_data_unusable": 1, DIVERGED: "now"}
+    assert unusual(zoo, wrong) == {"NoLeader": 1, "MembersDivergent": 1, DIVERGED: "now"}
     assert "the server cannot use its data" in reason(wrong)
     assert f"{name(wrong)} cannot use its data" in zoo.text("why", "election")
     wait_until(lambda: command(wrong, "resync").returncode == 0, 30, "the resync")
@@ -163,16 +161,16 @@ def test_a_wrong_epoch_file_and_a_lost_quorum_show_also_in_read_only_mode(stage:
     zoo = written(stage, tmp_path, {"readonlymode.enabled": "true"})
     last, *others = zoo.members
     (others[0].data / "version-2/currentEpoch").write_text("0")
-    assert unusual(zoo, others[0]) == {"epoch_files_healthy": 0}
+    assert unusual(zoo, others[0]) == unusual(zoo, others[0]) == {"EpochFileUnhealthy": 1, "scrub_faults": 1}
     for member in others:
         member.kill()
     wait_until(lambda: last.word("isro") == "ro", 30, "read-only mode")
-    assert unusual(zoo, last) == {"member_synced": 0}
+    assert unusual(zoo, last) == {"NoLeader": 1}
 
 
 def test_only_the_leader_reports_that_full_disks_refuse_writes(stage: Stage, tmp_path: Path) -> None:
     zoo = stage(Ensemble(tmp_path, [OURS] * 3, {"disk.lowBytes": 1 << 60, "disk.criticalBytes": 1 << 59}))
-    wait_until(lambda: sorted((unusual(zoo, member) for member in zoo.members), key=len) == [{}, {}, {"disk_full": 1}], 30, "one report")
+    wait_until(lambda: sorted(name for member in zoo.members for name in unusual(zoo, member)) == ["DiskFull", *["DiskPressure"] * 3], 30, "one report")
 
 
 def test_status_names_a_fence_a_lost_quorum_and_the_command_for_a_new_member(stage: Stage) -> None:

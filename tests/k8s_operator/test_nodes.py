@@ -1,5 +1,6 @@
 """Nodes that are lost with the members on them."""
 
+import socket
 import threading
 import time
 from contextlib import ExitStack, contextmanager, suppress
@@ -103,7 +104,8 @@ def new_clients(addresses):
 
 
 def is_fenced(address):
-    with suppress(OSError):
+    # While the route returns, a longer wait for the connection would be all that the test measures.
+    with suppress(OSError), socket.create_connection((address, 8080), timeout=0.3):
         return member_facts(address, 8080)["fenced"]
 
 

@@ -88,8 +88,6 @@ pub struct Facts {
     pub data_max: usize,
     /// It orders the writes, and refuses those that add data because memory is full.
     pub memory_full: bool,
-    /// The same, because its disk is full.
-    pub disk_full: bool,
     /// It takes no clients, and its disk was far behind when it last had a leader.
     pub disk_slow: bool,
 }

@@ -8,7 +8,7 @@ use std::fmt::{Display, Write};
 use super::context::{Admin, Picture};
 use super::monitor::{self, NamedSummary, Number};
 use super::viewer::Viewer;
-use super::{process, quota};
+use super::{problems, process, quota};
 
 /// Content type of the answer.
 pub(super) const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
@@ -19,10 +19,13 @@ const CERTIFICATES: &str = "tls_certificate_expiry_timestamp_seconds";
 /// All metrics as text. Writing to a string cannot fail, so the results are ignored.
 pub(super) fn prometheus(admin: &Admin, picture: &Picture, viewer: &Viewer) -> String {
     let mut out = String::new();
-    let own =
-        monitor::own_gauges(admin, &picture.facts).into_iter().chain(monitor::health_gauges(admin, picture));
+    let own = monitor::own_gauges(admin, &picture.facts);
     for (name, value) in monitor::gauges(admin, &picture.facts).into_iter().chain(own) {
         single(&mut out, "gauge", name, value);
+    }
+    for (name, samples) in problems::gauges(admin, picture) {
+        header(&mut out, "gauge", name);
+        out.extend(samples.iter().map(|(labels, value)| format!("{name}{{{labels}}} {value}\n")));
     }
     certificates(&mut out, admin);
     for (name, values) in quota::by_namespace(&admin.tree()).sets() {

@@ -141,7 +141,7 @@ async fn metrics(
     headers: HeaderMap,
 ) -> impl IntoResponse {
     let proven = authority(&admin, &caller, &headers).await.ok();
-    let picture = admin.picture_with_disk().await;
+    let picture = super::problems::examine(&admin).await;
     let viewer = Viewer::new(&admin, caller.address().ip(), proven.as_ref());
     let text = spawn_blocking(move || exposition::prometheus(&admin, &picture, &viewer)).await;
     let status = if text.is_ok() { StatusCode::OK } else { StatusCode::INTERNAL_SERVER_ERROR };

@@ -25,6 +25,7 @@ mod last_ready;
 mod member;
 mod monitor;
 mod operator;
+mod problems;
 mod process;
 mod quota;
 mod session_names;

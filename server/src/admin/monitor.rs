@@ -6,10 +6,9 @@
 
 use zk_core::client::ConnectionThrottle;
 use zk_core::facts::{Facts, ResyncPhase, Role};
-use zk_member_api::FaultKind;
 
 use super::catalog::{ADVANCED_SUMMARIES, BASIC_SUMMARIES, COUNTERS, OWN_COUNTERS};
-use super::context::{Admin, Picture};
+use super::context::Admin;
 use super::java_text::{FULL_VERSION, java_double, peer_state};
 use super::quota;
 use crate::metrics::Summary;
@@ -113,31 +112,6 @@ pub(super) fn own_gauges(admin: &Admin, facts: &Facts) -> [(&'static str, Number
         ("memory_watch_bytes", Number::of(watches.footprint())),
         ("longest_step_seconds", Number::Fraction(admin.metrics.longest_step.seconds())),
         ("watches_refused", Number::of(watches.refused())),
-    ]
-}
-
-/// Further gauges that upstream does not have. With them, alerts need no operator.
-pub(super) fn health_gauges(
-    admin: &Admin,
-    Picture { facts, stale }: &Picture,
-) -> [(&'static str, Number); 10] {
-    let (member, faults) = (super::member::member_facts(admin, facts), &admin.storage.faults);
-    // A follower with a slow disk takes no clients, and still counts for the quorum.
-    let is_synced = facts.serving && !facts.read_only || facts.disk_slow && facts.leader.is_some();
-    let has_failed = facts.resync.as_ref().is_some_and(|resync| resync.phase == ResyncPhase::Failed);
-    // A standalone server has no epoch files, and old values prove no fault.
-    let knows_epochs = admin.config.ensemble.is_some() && !member.disk_stale && !stale;
-    [
-        ("member_synced", Number::of(is_synced && !stale)),
-        ("member_diverged", Number::of(facts.diverged)),
-        ("member_in_doubt", Number::of(facts.doubt.is_some())),
-        ("member_data_unusable", Number::of(facts.unusable.is_some())),
-        ("member_resync_failed", Number::of(has_failed)),
-        ("epoch_files_healthy", Number::of(!knows_epochs || member.epoch_trouble().is_none())),
-        ("kept_histories", Number::of(member.kept_histories.map_or(0, |kept| kept.len()))),
-        ("disk_full", Number::of(facts.disk_full)),
-        ("last_diverged_timestamp_seconds", Number::of(faults.seconds(FaultKind::Diverged))),
-        ("last_memory_damage_timestamp_seconds", Number::of(faults.seconds(FaultKind::DamagedMemory))),
     ]
 }
 

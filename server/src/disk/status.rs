@@ -29,6 +29,8 @@ pub struct StorageStatus {
     room: Mutex<Room>,
     pub(super) self_check: Mutex<Option<SelfCheck>>,
     scrub_faults: AtomicU64,
+    /// The last epoch in which a wrong epoch file has counted.
+    faulty_epoch: AtomicU64,
     pub(crate) faults: Faults,
     last_cut_seconds: AtomicU64,
 }
@@ -85,6 +87,16 @@ impl StorageStatus {
     /// How often the scrub has found damage.
     pub fn scrub_faults(&self) -> u64 {
         self.scrub_faults.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn count_epoch_fault(&self, epoch: i64) {
+        if self.faulty_epoch.swap(epoch.unsigned_abs(), Ordering::Relaxed) != epoch.unsigned_abs() {
+            tracing::warn!(
+                epoch,
+                "acceptedEpoch or currentEpoch is damaged: the next election writes both again"
+            );
+            self.count_scrub_fault();
+        }
     }
 
     pub(super) fn count_scrub_fault(&self) {

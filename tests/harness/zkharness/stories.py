@@ -106,8 +106,16 @@ class Story:
 
     def until_now(self) -> list[tuple[float, Sample]]:
         now = time.time()
-        wait_until(lambda: self.samples and self.samples[-1][0] > now, 30, "a new sample")
-        return list(self.samples)
+
+        def complete() -> list[tuple[float, Sample]] | None:
+            """On a busy machine one scrape can fail, and the last sample holds for an hour."""
+            samples = list(self.samples)
+            last = samples[-1][1] if samples and samples[-1][0] > now else {}
+            starts = ("zk_ensemble_rollout_phase", "zk_ensemble_member_up", 'up{job="members"')
+            operator, heard, scraped = (sum(value for one, value in last.items() if one.startswith(start)) for start in starts)
+            return samples if operator and heard == scraped else None
+
+        return wait_until(complete, 60, "a complete sample", pause_s=0.5)
 
     def reach(self, name: str, pod: str | None = None, ensemble: str = "zoo") -> Scene:
         """Waits until the status is that of the row. The alerts are judged after the test, so that promtool does not slow the story down."""

@@ -7,7 +7,6 @@ use zk_jute::{ServerId, Zxid};
 use super::{Peer, RoleState};
 use crate::config::Membership;
 use crate::facts::{Facts, LearnerFacts, Role, SessionExpiries};
-use crate::input::Room;
 use crate::session::{Expiries, LocalSessions};
 use crate::shared::Service;
 use crate::zab::leader::Phase;
@@ -53,7 +52,6 @@ impl Peer {
             promised: self.unusable().map_or(base.standing.owed(), super::Unusable::promised),
             data_max: if self.primary().is_some() { base.memory.room_of_all() } else { base.memory.room() },
             memory_full: self.primary().is_some_and(|primary| primary.is_memory_full(base)),
-            disk_full: self.primary().is_some() && base.room == Room::Critical,
             disk_slow: base.disk_lag.is_slow() && !base.shared.is_serving(),
         }
     }

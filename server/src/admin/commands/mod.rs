@@ -119,7 +119,7 @@ fn find(name: &str) -> Option<&'static Command> {
 /// Reads the data that [`run`] needs for the command. Takes a second at most.
 pub(super) async fn prepare(admin: &Admin, name: &str) -> Picture {
     if find(name).is_some_and(|command| command.tells_of_disk) {
-        admin.picture_with_disk().await
+        super::problems::examine(admin).await
     } else {
         admin.picture().await
     }
