@@ -47,14 +47,15 @@ fn may_be_copies(view: &View<'_>, agreeing: &BTreeSet<MemberId>) -> bool {
         && facts().any(|facts| facts.digest_mismatches == 0)
 }
 
-/// The count of mismatches outlasts a resync and a comparison. Among servers that compare, a member leaves its leader for a
-/// mismatch, and from then on its doubt says whether that is open.
+/// The count of mismatches outlasts a resync and a comparison. Among servers that compare, a member passes one when it
+/// joins, and from then on its doubt says whether a mismatch is open.
 fn is_count_outdated(view: &View<'_>, facts: &MemberFacts) -> bool {
     let has_copied = facts.resync.as_ref().is_some_and(|resync| resync.phase != ResyncPhase::Failed);
     let all_compare = view.seats.iter().filter_map(Seat::facts).all(|other| other.diverged.is_some());
-    let has_left = facts.absences.iter().flatten().any(|absence| absence.leader.is_some());
+    let has_joined =
+        facts.absences.iter().flatten().any(|absence| absence.leader.is_some() || absence.end.is_some());
     facts.diverged == Some(false)
-        && (has_copied || all_compare && has_left && view.membership.voters.len() > 1)
+        && (has_copied || all_compare && has_joined && view.membership.voters.len() > 1)
 }
 
 impl Consistency {

@@ -50,12 +50,12 @@ class Fired:
         return self.labels["alertname"]
 
 
-def replay(samples: list[tuple[float, Sample]], rules: str = RULES, is_kept: Callable[[str, float], bool] = lambda *_: True) -> list[Fired]:
+def replay(samples: list[tuple[float, Sample]], rules: str = RULES, held_s: int = HELD_S, is_kept: Callable[[str, float], bool] = lambda *_: True) -> list[Fired]:
     """The alerts that fire if the last state holds. `samples` have Unix times. `is_kept` gets a series and the seconds after the last sample."""
     end = samples[-1][0]
     # Promtool's clock begins at 0, which the series of times use for "never".
     steps = int((end - samples[0][0]) / STEP_S) + 2
-    offsets = range(-steps * STEP_S, HELD_S + 1, STEP_S)
+    offsets = range(-steps * STEP_S, held_s + 1, STEP_S)
     states = [next((sample for at, sample in reversed(samples) if at <= end + offset), {}) for offset in offsets]
 
     def value(series: str, offset: int, state: Sample) -> str:

@@ -8,7 +8,7 @@ import threading
 import time
 import tomllib
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import Self
 
@@ -22,6 +22,8 @@ TABLE = tomllib.loads((REPO / "tests/k8s_operator/incidents.toml").read_text())
 OPERATOR = 'job="zk-operator"'
 # From the cause in the status to the page. The rest of two minutes is for finding the cause.
 PAGE_S = 90
+# For the variants of a story. It outlasts the five minutes for which Prometheus keeps a sample.
+SHORT_S = 600
 PODS = r'jsonpath={.type} {.object.metadata.name} {.object.metadata.labels.app\.kubernetes\.io/instance} {.object.status.podIP}{"\n"}'
 
 
@@ -54,10 +56,10 @@ class Scene:
                 assert fired and not pages(fired), report
             case "page":
                 assert [(alert.first_s <= PAGE_S, alert.last_s) for alert in pages(fired)[:1]] == [(True, HELD_S)] and len({alert.name for alert in pages(fired)}) == 1, report
-                unheard = replay(self.samples, rules, lambda _, after_s: after_s <= 2 * PAGE_S)
-                assert pages(fired)[0] in unheard, f"the page ends with its sources: {report}, {unheard}"
+                unheard = replay(self.samples, rules, SHORT_S, lambda _, after_s: after_s <= 2 * PAGE_S)
+                assert replace(pages(fired)[0], last_s=SHORT_S) in unheard, f"the page ends with its sources: {report}, {unheard}"
         if alert := row.get("without_operator"):
-            alone = [one for one in replay(self.samples, rules, lambda series, _: OPERATOR not in series) if one.last_s > 2 * STEP_S]
+            alone = [one for one in replay(self.samples, rules, SHORT_S, lambda series, _: OPERATOR not in series) if one.last_s > 2 * STEP_S]
             assert any(one.name == alert and one.first_s <= PAGE_S for one in alone) and {one.name for one in pages(alone)} <= {alert}, f"{self.row}: {alone}"
 
 
@@ -142,4 +144,4 @@ class Story:
 
     def assert_pages_ended(self) -> None:
         """For the state after the command of a row."""
-        assert [alert for alert in pages(replay(self.until_now())) if alert.last_s > 2 * STEP_S] == []
+        assert [alert for alert in pages(replay(self.until_now(), held_s=SHORT_S)) if alert.last_s > 2 * STEP_S] == []
