@@ -57,7 +57,7 @@ def test_a_leader_hands_over_and_drains_when_it_is_deleted_evicted_or_its_node_i
                 drain_node(nodes[other], zoo, limit_s=8)
             assert zk.exists("/"), "two members serve"
     zoo.wait_rolled_out()
-    story.reach("drain")
+    story.reach("drain", ensemble=zoo.name)
 
 
 def test_two_drains_in_turn_do_not_wait_for_dns(operator, namespace):

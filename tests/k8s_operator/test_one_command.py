@@ -114,12 +114,14 @@ def test_two_damaged_volumes(operator, namespace, has_record, story):
         if not has_record:
             story.reach("two-damaged-volumes")
             assert "its files stay on its volume" in obey(zoo, f"recover zoo {leader}")
-            discard_kept(zoo)
-        wait_healed(zoo)
+        wait_until(lambda: zoo.status()["synced"] == 3 and zoo.condition("Ready")["status"] == "True", 360, "all members serve", pause_s=1)
     assert_nothing_lost(zoo.address(), [writer.history for writer in writers])
     # A member that mends its log from the third keeps the old file in damaged-ZXID.
     kept = [volume.shell("ls ../kept-*/log.* ../quarantine-*/log.* ../damaged-*/log.* || true") for volume in damaged]
     assert all(kept), kept
+    if not has_record:
+        discard_kept(zoo)
+    wait_healed(zoo)
     story.assert_pages_ended()
 
 

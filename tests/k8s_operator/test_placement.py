@@ -23,11 +23,10 @@ def test_two_voters_on_one_node_are_named_and_one_moves_while_clients_write(crd:
         zoo = ZkEnsemble(namespace, service={"trafficDistribution": "PreferClose"}).apply().wait_rolled_out()
         assert "add a node" in zoo.wait_reason("VotersSpread", "TooFewNodes")
         kubectl("uncordon", spare)
-        member = re.search(r"kubectl zk -n \S+ move zoo (\d)", zoo.wait_reason("VotersSpread", "VotersShareNode"))[1]
+        pod = re.search(r"kubectl zk -n \S+ move zoo (zoo-\d)", zoo.wait_reason("VotersSpread", "VotersShareNode"))[1]
         print(namespace.zk("status", "zoo"))
-        pod = f"zoo-{int(member) - 1}"
         with writing(zoo.address(), 1) as writers:
-            namespace.zk("lead", "zoo", member)
+            namespace.zk("lead", "zoo", pod)
             wait_until(lambda: zoo.status().get("leader") == pod, 60, f"{pod} leads", pause_s=0.5)
             namespace.zk("move", "zoo", pod)
             wait_until(lambda: [request["state"] for request in zoo.status().get("requests", [])] == ["Done", "Done"], 180, "the move", pause_s=0.5)

@@ -89,7 +89,7 @@ def test_a_node_whose_disk_is_nearly_full_evicts_its_member_which_comes_back_whe
 def away(zoo, pod):
     """The status of a member whose pod has no node."""
     state = next(member["state"] for member in zoo.status()["members"] if member["name"] == pod)
-    return state if "Evicted" in state or "no node takes it" in state else None
+    return state if "Evicted" in state or "has a taint" in state else None
 
 
 @pytest.mark.slice

@@ -371,7 +371,9 @@ impl Storage {
             match (&mut failure, &error) {
                 // The disk is not the cause, and the core reports the divergence.
                 (DiskError::Damaged(_, damage), _) if damage.diverged => return failure,
-                (DiskError::Damaged(..), _) => self.status.count_scrub_fault(),
+                (DiskError::Damaged(..), _) | (_, StoreError::Corrupt { .. } | StoreError::Gap { .. }) => {
+                    self.status.count_scrub_fault()
+                }
                 (DiskError::Corrupt(text), StoreError::Access { file, .. }) => *text += &owner(file),
                 _ => {}
             }

@@ -111,7 +111,6 @@ mod tests {
     use zk_plan::template::objects::{INSTANCE, MANAGED_BY};
 
     use super::super::fake::FakeApi;
-    use super::super::pass::Memory;
     use super::*;
 
     const RESOURCE: &str = "/apis/zkensemble.dev/v1alpha1/namespaces/n/zkensembles/zoo";

@@ -10,7 +10,6 @@ use zk_plan::{History, Layout, MemberId, Membership, Revision, Timestamp};
 use super::agents::{Agents, Deployed};
 use super::apply::Applied;
 use super::fake::FakeApi;
-use super::pass::Memory;
 
 const RESOURCE: &str = "/apis/zkensemble.dev/v1alpha1/namespaces/n/zkensembles/zoo";
 const CLAIMS: &str = "persistentvolumeclaims";

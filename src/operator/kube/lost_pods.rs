@@ -1,8 +1,9 @@
 //! Fences the old pod of a replaced member as soon as it answers again. [`zk_plan::volumes::lost_pods`] has the reason.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use k8s_openapi::api::core::v1::Pod;
+use kube::runtime::reflector::ObjectRef;
 use kube::{Api, ResourceExt as _};
 use tokio::task::JoinSet;
 use tracing::warn;
@@ -10,14 +11,17 @@ use zk_crd::{LostPod, ZkEnsemble};
 use zk_plan::template::objects::admin_secret;
 use zk_plan::volumes::lost_pods::{remember, replaced_at};
 use zk_plan::{Layout, MemberFacts, MemberId, POD_ADMIN_PORT, Timestamp};
-use zk_probe::Act;
+use zk_probe::{Act, ProbeError};
 
 use super::Cluster;
 use super::events::Event;
+use super::nodes::is_ready;
 use super::seen::{Seen, address};
 
 /// The time between two questions, and for an answer.
 const INTERVAL: Duration = Duration::from_millis(500);
+/// A node that is ready for this long has ended its deleted pods.
+const CLEANUP: Duration = Duration::from_secs(300);
 
 /// One task for each old pod. The next pass would be too late, because clients that kept the address write to that pod meanwhile.
 /// The tasks end with this value, and so with the lease.
@@ -62,21 +66,28 @@ struct Search {
 }
 
 impl Search {
-    /// Ends when the pod is fenced, or another server has its address.
+    /// Ends when the pod is fenced, another program has its address, or its kubelet has had time to end it.
     async fn run(self) -> LostPod {
-        let mut last_error = String::new();
-        loop {
+        let (mut last_error, mut last_down) = (String::new(), Instant::now());
+        while last_down.elapsed() < CLEANUP {
             let pause = tokio::time::sleep(INTERVAL);
-            if let Ok(facts) =
-                zk_probe::get(&self.pod.address, POD_ADMIN_PORT, zk_probe::PATH, INTERVAL).await
-            {
-                let Err(error) = self.fence(&facts).await else { return self.pod };
-                if std::mem::replace(&mut last_error, error.to_string()) != last_error {
-                    warn!(namespace = self.ensemble.namespace(), ensemble = self.ensemble.name(), %error, "cannot fence an old pod");
+            match zk_probe::get(&self.pod.address, POD_ADMIN_PORT, zk_probe::PATH, INTERVAL).await {
+                Ok(facts) => {
+                    let Err(error) = self.fence(&facts).await else { break };
+                    if std::mem::replace(&mut last_error, error.to_string()) != last_error {
+                        warn!(namespace = self.ensemble.namespace(), ensemble = self.ensemble.name(), %error, "cannot fence an old pod");
+                    }
                 }
+                Err(ProbeError::Json { .. }) => break,
+                Err(ProbeError::Status { status, .. }) if !status.is_server_error() => break,
+                Err(_) => {}
+            }
+            if !self.cluster.nodes.get(&ObjectRef::new(&self.pod.node)).is_some_and(|node| is_ready(&node)) {
+                last_down = Instant::now();
             }
             pause.await;
         }
+        self.pod
     }
 
     async fn fence(&self, facts: &MemberFacts) -> anyhow::Result<()> {

@@ -111,7 +111,6 @@ impl Error {
 #[cfg(test)]
 mod tests {
     use super::super::fake::FakeApi;
-    use super::super::pass::Memory;
     use super::*;
 
     /// Fault: ensemble `one-observer` needed names of ensemble `one`, and no message named the cause.
@@ -136,7 +135,6 @@ mod tests {
     async fn of_two_ensembles_that_are_created_at_once_one_gets_the_name() {
         let api = FakeApi::start();
         let (first, second) = (api.ensemble("one", ""), api.ensemble("one-headless", ""));
-        let (mut memory, mut other) = (Memory::default(), Memory::default());
         let passes = futures::join!(api.pass(&first), api.pass(&second));
         assert!(passes.0.is_ok() != passes.1.is_ok(), "{passes:?}");
     }

@@ -104,7 +104,7 @@ pub(super) fn is_overdue(pod: &Pod, now: Timestamp) -> bool {
 }
 
 /// Whether the node reports that it can run pods.
-fn is_ready(node: &Node) -> bool {
+pub(super) fn is_ready(node: &Node) -> bool {
     says(node, "Ready", "True")
 }
 

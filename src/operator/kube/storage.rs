@@ -303,7 +303,6 @@ mod tests {
 
     use super::super::claims::RefusedExpansions;
     use super::super::fake::FakeApi;
-    use super::super::pass::Memory;
     use super::*;
 
     fn claim(name: &str, size: &str, capacity: &str, owner: &str) -> PersistentVolumeClaim {

@@ -204,7 +204,12 @@ fn work(status: &ZkEnsembleStatus) -> impl Iterator<Item = (Mood, String)> {
         open(ConditionType::Progressing).or(rest)
     };
     let backup = open(ConditionType::BackupHealthy).filter(|it| it.because(Reason::BackupPending));
-    let lines = [first, open(ConditionType::ScaleAllowed)].into_iter().flatten().map(|it| it.message.clone());
+    // An earlier operator lists only some causes as problems.
+    let unlisted = open(ConditionType::Degraded).filter(|_| status.problems.is_empty());
+    let lines = [unlisted, first, open(ConditionType::ScaleAllowed)]
+        .into_iter()
+        .flatten()
+        .map(|it| it.message.clone());
     let lines = lines.chain(backup.map(|it| format!("the backup is pending: {}", it.message)));
     lines.map(move |line| (if invalid { Mood::Bad } else { Mood::Busy }, line))
 }
