@@ -64,7 +64,7 @@ def test_an_outvoted_leader_makes_a_quarantine_and_only_it_reports_a_divergence(
     """Fault: it kept its history, which says that writes may be lost, and nothing named the divergence."""
     zoo = written(stage, tmp_path, {"selfCheck.intervalMs": 0})
     leader, others = zoo.ensemble.leader(), zoo.followers()
-    flip(leader, b"a-name-to-flip")
+    flip(leader, b"a-name-to-flip", freezes=False)
     with client(leader.address) as zk:
         zk.create_async("/a-name-to-flip", b"only the leader lacks this znode")
         wait_until(lambda: any(leader.data.glob("[kq]*-*")), 60, "the leader sets its data aside")

@@ -226,9 +226,9 @@ fn only_a_lasting_election_is_an_outage_and_it_revives_no_mismatch() {
 fn a_member_that_is_away_degrades_the_ensemble_after_five_minutes() {
     let mut fake = Fake::settled(ensemble(3, 0));
     fake.edit(2000, Quality::Good);
-    assert!((0..100).all(|_| !fake.pass().status.is_true(ConditionType::Degraded)) && fake.done());
+    assert!((0..100).all(|_| !fake.run(1).status.is_true(ConditionType::Degraded)) && fake.done());
     let since = fake.now;
     fake.hang(zk_plan::MemberId(2), 1000);
-    (0..500).find(|_| fake.pass().status.is_true(ConditionType::Degraded));
+    (0..500).find(|_| fake.run(1).status.is_true(ConditionType::Degraded));
     assert!((300..310).contains(&fake.now.duration_since(since).as_secs()));
 }

@@ -9,9 +9,12 @@ from pathlib import Path
 from .servers import Member
 
 
-def flip(member: Member, marker: bytes) -> None:
-    """Flips a bit in each copy of `marker`, because only the server knows which one is in its tree."""
-    member.signal(signal.SIGSTOP)
+def flip(member: Member, marker: bytes, freezes: bool = True) -> None:
+    """Flips a bit in each copy of `marker`, because only the server knows which one is in its tree.
+
+    On a busy machine, a frozen leader loses its followers meanwhile."""
+    if freezes:
+        member.signal(signal.SIGSTOP)
     heaps = re.findall(r"^(\w+)-(\w+) rw-p 0+ 00:00 ", Path(f"/proc/{member.pid}/maps").read_text(), re.M)
     step, flipped = 1 << 20, 0
     unused = bytes(step + len(marker))
