@@ -979,3 +979,49 @@ tests:
               summary: ZooKeeper ensemble prod/zoo has no quorum and serves no clients.
               description: For one minute, no leader has had a synced majority of the voters. Do not delete any volume.
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#quorumlost
+
+  - name: A Java member without a leader does not serve
+    interval: 1m
+    input_series:
+      - series: 'member_serving{namespace="prod", ensemble="zoo", instance="ours"}'
+        values: '0x9'
+      - series: 'up{namespace="prod", ensemble="zoo", instance="ours"}'
+        values: '1x9'
+      - series: 'up{namespace="prod", ensemble="zoo", instance="java"}'
+        values: '1x9'
+      - series: 'znode_count{namespace="prod", ensemble="zoo", instance="java"}'
+        values: '9x4 stale'
+    alert_rule_test:
+      - alertname: QuorumLost
+        eval_time: 5m
+      - alertname: QuorumLost
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { severity: critical, namespace: "prod", ensemble: "zoo" }
+            exp_annotations:
+              summary: ZooKeeper ensemble prod/zoo has no quorum and serves no clients.
+              description: For one minute, no leader has had a synced majority of the voters. Do not delete any volume.
+              runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#quorumlost
+
+  - name: A Java member does not serve beside two members that are down
+    interval: 1m
+    input_series:
+      - series: 'member_serving{namespace="prod", ensemble="zoo", instance="ours"}'
+        values: '0x9'
+      - series: 'up{namespace="prod", ensemble="zoo", instance="ours"}'
+        values: '0x9'
+      - series: 'up{namespace="prod", ensemble="zoo", instance="java"}'
+        values: '1x9'
+      - series: 'up{namespace="prod", ensemble="zoo", instance="third"}'
+        values: '1x4 0x5'
+    alert_rule_test:
+      - alertname: QuorumLost
+        eval_time: 5m
+      - alertname: QuorumLost
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { severity: critical, namespace: "prod", ensemble: "zoo" }
+            exp_annotations:
+              summary: ZooKeeper ensemble prod/zoo has no quorum and serves no clients.
+              description: For one minute, no leader has had a synced majority of the voters. Do not delete any volume.
+              runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#quorumlost

@@ -175,6 +175,7 @@ def test_full_memory_and_a_deleted_claim_of_the_only_voter_page(operator, namesp
 def test_a_first_install_with_a_wrong_class_names_it(operator, namespace, story):
     ZkEnsemble(namespace, storage={"storageClassName": "standrad"}).apply()
     story.reach("first-class")
+    wait_until(lambda: re.search("Warning.*zkensemble/zoo.*storage class standrad", namespace.kubectl("get", "events")), 60, "the event", pause_s=1)
 
 
 def test_a_first_install_with_a_missing_secret_names_it(operator, namespace, story):

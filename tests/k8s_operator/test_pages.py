@@ -4,6 +4,7 @@ import re
 
 import pytest
 import yaml
+from zkharness import names
 from zkharness.clients import client
 from zkharness.kubernetes import host_address
 from zkharness.places import REPO
@@ -11,7 +12,7 @@ from zkharness.production import zones_and_fast_disks
 from zkharness.reader import Reader
 from zkharness.resources import ZkEnsemble
 from zkharness.s3 import S3
-from zkharness.servers import four_letter
+from zkharness.servers import four_letter, wait_until
 
 
 @pytest.fixture
@@ -52,6 +53,8 @@ def test_each_address_of_the_recipes_leads_to_a_member(operator, namespace):
     solr = yaml.safe_load(re.findall(r"```yaml\n(.*?)```", page, re.S)[0])["spec"]["zookeeperRef"]["connectionInfo"]
     kafka, _, chroot = re.findall(r"zookeeper.connect=(.*)", page)[0].partition("/")
     zoo = ZkEnsemble(namespace).apply().wait_rolled_out()
+    # For the first 30 s, DNS can still say that the names do not exist.
+    wait_until(lambda: all(names.is_known(zoo.host(pod)) for pod in zoo.pods()), 60, "DNS knows the members", pause_s=1)
     with client(zoo.address()) as zk:
         for hosts, root in ((solr["internalConnectionString"], solr["chroot"]), (kafka, f"/{chroot}")):
             zk.create(root)

@@ -179,3 +179,16 @@ fn only_the_old_pod_of_a_member_with_a_new_claim_is_to_be_fenced() {
         assert_eq!(remember(&lost, &observed, |_| Some("new"), fake.now + Duration::from_hours(7 * 24)), []);
     }
 }
+
+/// Fault: when Kubernetes found the node lost, an event and the log said that the trouble had ended.
+#[test]
+fn a_node_that_is_found_lost_is_no_good_news() {
+    let mut fake = crate::disk::with_volumes(None);
+    (fake.toleration, fake.member(2).unreachable) = (150, 1000);
+    let before = fake.run(2).status.problems;
+    fake.events.clear();
+    fake.lose_node(MemberId(2));
+    let now = fake.run(2).status.problems;
+    assert_eq!(fake.events.iter().map(|event| &event.reason).collect::<Vec<_>>(), ["NodeLost"]);
+    assert!(zk_plan::status::events::ended(&before, &now).all(|problem| problem.member.is_none()));
+}

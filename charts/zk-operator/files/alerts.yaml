@@ -3,6 +3,8 @@
 # The order matters: a rule sees the results of those before it, so one cause pages once.
 groups:
   - name: zkensemble
+    # With Prometheus' default of a minute, a page can take more than two.
+    interval: 15s
     rules:
       # An operator that has had time to look at all ensembles. If it does not report an ensemble, that ensemble is deleted.
       - record: zkensemble:operator_settled
@@ -31,14 +33,18 @@ groups:
             )
           )
 
-      # 0 if no member serves writes. A target that is down does not serve, unless the operator knows better. A Java member may.
+      # 0 if no member serves writes. A target that is down does not serve, unless the operator knows better.
+      # A Java member may serve while most targets are up. Without a leader, it removes znode_count.
       - record: zkensemble:serving
         expr: |
           max by (namespace, ensemble) (
             (member_serving unless on (job, instance) member_problem{reason="NoLeader"} == 1)
             or 0 * member_serving
             or ((up == 0) + 1 and on (namespace, ensemble) zk_ensemble_condition{type="Available"})
-            or (up and on (job, namespace, ensemble) last_over_time(member_serving[1d]))
+            or (
+              0 * up and on (job, instance) (last_over_time(znode_count[1d]) unless znode_count)
+              or up * on (job, namespace, ensemble) group_left () (avg by (job, namespace, ensemble) (up) > bool 0.5)
+            ) and on (job, namespace, ensemble) last_over_time(member_serving[1d])
           )
 
       # When a leader last had all voters.

@@ -5,7 +5,7 @@ use kube::Resource as _;
 use kube::runtime::events::{self, EventType, Recorder, Reporter};
 use tracing::{info, warn};
 use zk_crd::{ZkEnsemble, ZkEnsembleStatus};
-use zk_plan::status::events::only_in;
+use zk_plan::status::events::{ended, only_in};
 use zk_plan::template::objects::MANAGER;
 
 use super::Cluster;
@@ -75,7 +75,7 @@ pub(super) fn log_problems(
 ) {
     let (namespace, ensemble) = (&ensemble.metadata.namespace, ensemble.name());
     let before = before.map(|before| before.problems.as_slice()).unwrap_or_default();
-    for ended in only_in(before, &status.problems) {
+    for ended in ended(before, &status.problems) {
         info!(
             namespace,
             ensemble,

@@ -110,7 +110,7 @@ impl Search {
         let fence = Act::Fence { reason: "the member has got a new volume".to_owned() };
         zk_probe::act(&pod.address, POD_ADMIN_PORT, tls.as_ref(), token, &fence).await?;
         let note = format!(
-            "The old {} still ran on node {node}, and is fenced now. Its log ends at {}. The ensemble lacks what clients wrote only to old pods",
+            "The old {} still ran on node {node}, and is fenced now. Its log ends at {}. Writes can be lost only if the old pods were a majority",
             member.name, facts.zxid_logged
         );
         warn!(namespace = ensemble.namespace(), ensemble = ensemble.name(), "{note}");

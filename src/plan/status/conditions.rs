@@ -250,7 +250,7 @@ fn consistent(scene: &Scene<'_>, decision: &Decision) -> Verdict {
     // An outvoted member cannot use its data, so its resync is a repair of files.
     let repair = decision.waits(Concern::Files).filter(|_| !scene.found.wrong().is_empty());
     let waits = decision.waits(Concern::Divergence).or(repair).map(str::to_owned);
-    let trouble = trouble.or(copying).map(|found| and(found, waits));
+    let trouble = trouble.map(|found| and(found, waits)).or(copying);
     of_all(ConditionType::MembersConsistent, scene.view, trouble, "no difference at any zxid members share")
 }
 

@@ -81,6 +81,24 @@ pub fn only_in<'a>(status: &'a [Problem], other: &'a [Problem]) -> impl Iterator
     status.iter().filter(|one| other.iter().all(|it| (&it.reason, &it.member) != (&one.reason, &one.member)))
 }
 
+/// The problems that have ended. A member that is away for another cause now has not come back.
+pub fn ended<'a>(before: &'a [Problem], now: &'a [Problem]) -> impl Iterator<Item = &'a Problem> {
+    let is_away = |old: &Problem| now.iter().any(|new| new.member == old.member && kinds::is_absence(new));
+    only_in(before, now).filter(move |old| !(kinds::is_absence(old) && is_away(old)))
+}
+
+/// A member that is away for a restart has the events of that step.
+fn has_event(problem: &Problem, status: &ZkEnsembleStatus, now: Timestamp) -> bool {
+    let may_restart = kinds::is_absence(problem) && problem.reason != Reason::Resyncing.to_string();
+    !may_restart || kinds::is_overdue(problem, now) || blocks_start(problem, status, now)
+}
+
+fn blocks_start(problem: &Problem, status: &ZkEnsembleStatus, now: Timestamp) -> bool {
+    status.rollout.phase == Phase::Bootstrapping
+        && kinds::is_absence(problem)
+        && kinds::lasted(problem, now) >= MOMENT
+}
+
 /// The notice for each subject. None while its state is unknown.
 fn notices(status: &ZkEnsembleStatus, now: Timestamp) -> Vec<(String, Option<Notice>)> {
     let notice = |warning, reason: &str, note: String, instance: &str| {
@@ -96,8 +114,7 @@ fn notices(status: &ZkEnsembleStatus, now: Timestamp) -> Vec<(String, Option<Not
     let conditions = TOLD.into_iter().filter_map(|kind| status.condition(kind));
     let mut all: Vec<_> =
         conditions.map(|found| (found.type_.clone(), of_condition(found, status, now))).collect();
-    // A member that is away for a restart has the events of that step.
-    for problem in status.problems.iter().filter(|it| kinds::is_overdue(it, now) || !kinds::is_absence(it)) {
+    for problem in status.problems.iter().filter(|it| has_event(it, status, now)) {
         // A second kill or loss is news.
         let repeats = [Reason::OutOfMemory, Reason::MemoryFull, Reason::HistoryKept, Reason::WritesLost];
         let is_new = repeats.iter().any(|reason| reason.to_string() == problem.reason);
@@ -105,7 +122,7 @@ fn notices(status: &ZkEnsembleStatus, now: Timestamp) -> Vec<(String, Option<Not
         let waits = problem.reason == Reason::NoLeader.to_string()
             && starts(status)
             && kinds::lasted(problem, now) < START;
-        let warning = kinds::is_overdue(problem, now) && !waits;
+        let warning = kinds::is_overdue(problem, now) && !waits || blocks_start(problem, status, now);
         all.push((subject, notice(warning, &problem.reason, note.clone(), if is_new { &note } else { "" })));
     }
     let repair = status.last_repair.as_ref().map(summary::repair);
@@ -142,7 +159,10 @@ fn notices(status: &ZkEnsembleStatus, now: Timestamp) -> Vec<(String, Option<Not
 }
 
 fn of_condition(condition: &Condition, status: &ZkEnsembleStatus, now: Timestamp) -> Option<Notice> {
-    let holds = condition.holds()?;
+    // The member of a lost node no longer counts as unreachable, which is no good news.
+    let is_masked = condition.is(ConditionType::MembersReachable)
+        && status.problems.iter().any(|it| it.reason == Reason::NodeLost.to_string());
+    let holds = condition.holds().filter(|_| !is_masked)?;
     let stuck =
         [Reason::RolloutStalled, Reason::NameTaken].into_iter().any(|reason| condition.because(reason));
     let good = holds || condition.is(ConditionType::Progressing) && !stuck;
@@ -154,7 +174,10 @@ fn of_condition(condition: &Condition, status: &ZkEnsembleStatus, now: Timestamp
         note: if condition.message.is_empty() { reason } else { &condition.message }.clone(),
         instance: holds.to_string(),
         good,
-        is_problem: status.problems.iter().any(|it| it.reason == condition.reason && !kinds::is_absence(it)),
+        is_problem: status
+            .problems
+            .iter()
+            .any(|it| it.reason == condition.reason && has_event(it, status, now)),
     })
 }
 

@@ -81,6 +81,9 @@ pub fn of(ensemble: &ZkEnsemble, now: Timestamp) -> (Mood, &'static str) {
         _ if status.has_reason(ConditionType::StorageHealthy, Reason::DiskPressure) => {
             (Mood::Bad, "serving, short of disk")
         }
+        _ if status.has_reason(ConditionType::Ready, Reason::NodeLost) => {
+            (Mood::Busy, "serving, a node is down")
+        }
         (false, false) => (Mood::Busy, "serving, changing"),
         (false, true) if status.rollout.hold.is_some() => (Mood::Good, "ready, waits for an upgrade"),
         (false, true) => (Mood::Good, "ready"),
