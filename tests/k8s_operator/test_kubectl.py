@@ -29,7 +29,7 @@ def test_an_ensemble_is_looked_at_held_and_a_member_sent_away(operator, namespac
     namespace.zk("pause", "zoo")
     wait_until(lambda: zoo.condition("ReconciliationPaused")["status"] == "True", 30, "the pause", pause_s=0.5)
     namespace.zk("restart", "zoo")
-    assert "PausedByAnnotation" in namespace.zk("status", "zoo")
+    assert "The operator takes no steps" in namespace.zk("status", "zoo")
     assert zoo.restarted() == []
     namespace.zk("resume", "zoo")
     wait_until(lambda: len(zoo.restarted()) == 3, 120, "three restarts", pause_s=0.5)

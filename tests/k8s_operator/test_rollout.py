@@ -88,7 +88,7 @@ def test_a_sidecar_that_does_not_run_reaches_one_member(operator, namespace):
     zoo.apply(podTemplate={"sidecars": [{"name": "proxy", "image": NO_SUCH_IMAGE}]})
     message = zoo.wait_reason("Ready", "MemberNotReady")
     assert "container proxy" in message, message
-    assert "Kubernetes sends them no clients: container proxy" in namespace.zk("status", "zoo")
+    assert "Kubernetes reports: container proxy" in namespace.zk("status", "zoo")
     assert zoo.condition("Available")["status"] == "True"
     assert len(zoo.restarted()) == 1
     # The member votes, so the budget protects it although its pod is not ready, once another pod is away.
