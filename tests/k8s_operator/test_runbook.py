@@ -116,7 +116,7 @@ def a_node_is_lost(site):
         assert zoo.pods()["keeper-1"]["spec"]["nodeName"] == doomed
         machine("power-off", doomed)
         try:
-            wait_state(zoo, "keeper-1", "not answering")
+            wait_state(zoo, "keeper-1", f"node {doomed} is lost")
             page.run("MemberUnreachable", "delete node", NODE=doomed)
             wait_state(zoo, "keeper-1", "its volume is lost")
             page.expect("Runbook", "describe pod", "Pending", POD="keeper-1")
