@@ -550,6 +550,8 @@ fn members_in_doubt_wait_until_a_user_names_the_one_that_leads() {
     let (_, reason, message) = told(&planned, ConditionType::MembersConsistent);
     assert!(reason == "DataInDoubt" && message.contains("confirm their data"), "{reason}: {message}");
     assert_eq!(fake.acts(), [""; 0], "a request from before the outage chooses no data");
+    // Fault: this made the operator refuse the only command that ends the outage.
+    fake.member(2).node_trouble = Some("is cordoned");
     fake.annotate(LEAD, &format!("2@{}", fake.now));
     fake.run(5);
     assert_eq!(fake.acts(), ["trust zoo-2"]);

@@ -68,6 +68,8 @@ pub(crate) fn progress(scene: &Scene<'_>, request: &Timed) -> Option<(RequestSta
     let why =
         request.untimely(scene.now).or_else(|| match scene.view.seat(id).filter(|seat| seat.voter) {
             None => Some(format!("there is no voter {id}")),
+            // Without a leader, the request chooses data, and the node does not matter for that.
+            Some(_) if scene.view.leader().is_none() => None,
             Some(seat) => Some(format!(
                 "the node of {} {}, so it would hand over again",
                 scene.pod(id),
