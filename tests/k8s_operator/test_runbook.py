@@ -153,7 +153,10 @@ def members_do_not_trust_each_other(site, uses, path):
         name = json.loads(page.run("CertificateExpires", "get zke"))["quorum"]["secretName"]
         page.expect("CertificateExpires", "get secret", "keeper", "notAfter=", SECRET=name)
         zoo.namespace.kubectl("patch", "secret", name, "-p", json.dumps({"stringData": {"ca.crt": Path(other.trust["pem"]).read_text()}}))
-        zoo.namespace.kubectl("delete", "pod", *zoo.pods())
+        # The wait of kubectl can outlast pods that come back under their names.
+        old = zoo.namespace.uids("pods")
+        zoo.namespace.kubectl("delete", "pod", *old, "--wait=false")
+        until(lambda: not old.items() & zoo.namespace.uids("pods").items(), "the old pods are gone")
         until(lambda: [pod["status"]["phase"] for pod in zoo.pods().values()] == ["Running"] * 3, "the new pods run")
         wait_reason(zoo, "Available", "NoLeader")
         until(lambda: "certificate" in page.run("Runbook", "--tail", POD="keeper-2"), "the log names the cause")
