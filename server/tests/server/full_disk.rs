@@ -152,7 +152,8 @@ fn a_damaged_member_heals_although_its_files_fill_most_of_the_volume() {
             let others = &mut ensemble.members[1..];
             others.iter_mut().for_each(|member| member.spawn(&[]));
             let mut client = others[0].client();
-            for index in 0..24 {
+            // The tree is then larger than the whole volume, whatever the quarantine gives up.
+            for index in 0..45 {
                 client.create(&format!("/large{index}"), &vec![b'x'; 1_000_000]).expect("create");
             }
             others.iter_mut().for_each(|member| assert_eq!(member.terminate(), Some(0)));
@@ -164,7 +165,7 @@ fn a_damaged_member_heals_although_its_files_fill_most_of_the_volume() {
                 member.log().contains("no space left")
                     && member.facts().is_some_and(|facts| facts["disk_full"] == true)
             });
-            disk.grow(160);
+            disk.grow(256);
         }
         if !setting.is_empty() {
             eventually("the member accepts a resync", || {
