@@ -67,7 +67,7 @@ fn why_not_serving(data_dir: &Path) -> String {
         Ok(Ok(_)) => {
             "the server has no quorum: start the other voters, or run `zk-server why election`".to_owned()
         }
-        _ => "the server does not serve clients: to see why, read its log, or run this command as its user"
+        _ => "the server does not serve clients: to see why, read its log. If it is zk-server, run this command as its user"
             .to_owned(),
     }
 }

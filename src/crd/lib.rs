@@ -24,6 +24,7 @@ mod pod_template;
 mod protection;
 mod quantity;
 mod service;
+mod sizes;
 mod spec;
 mod status;
 pub mod strict;
@@ -52,6 +53,7 @@ pub use service::{
     ExternalAccess, ExternalTrafficPolicy, IpFamilies, IpFamily, IpFamilyPolicy, MEMBER_ID,
     MemberServiceSpec, MemberServiceType, ServiceSpec, ServiceType, TrafficDistribution,
 };
+pub use sizes::Sizes;
 pub use spec::{
     AutoExpandSpec, LogStorageSpec, MAX_OBSERVERS, MAX_VOTERS, ODD_MESSAGE, ReclaimPolicy, ResyncPolicy,
     ResyncSpec, RolloutSpec, StorageSpec, ZkEnsemble, ZkEnsembleSpec,

@@ -132,6 +132,15 @@ pub(super) enum Command {
         #[command(flatten)]
         wait: WaitArgs,
     },
+    /// Change the memory, the volumes or the number of the members.
+    ///
+    /// The command edits the spec. Make the same change in your manifest.
+    Resize {
+        /// The ensemble.
+        name: String,
+        #[command(flatten)]
+        sizes: SizeArgs,
+    },
     /// Stop all steps of the operator for the ensemble. The ensemble continues to serve.
     Pause {
         /// The ensemble.
@@ -174,6 +183,9 @@ pub(super) enum Command {
         name: String,
         /// The id of a member, or the name of its pod.
         member: String,
+        /// Ask the member itself, for when the operator is down. Only for a member that knows that its data is damaged or wrong.
+        #[arg(long, conflicts_with = "wait")]
+        direct: bool,
         #[command(flatten)]
         wait: WaitArgs,
     },
@@ -300,6 +312,10 @@ fn seconds(text: &str) -> Result<u32, String> {
     zk_settings::seconds::<u32, { u32::MAX as u64 }>(text)
 }
 
+fn size(text: &str) -> Result<String, &'static str> {
+    text.parse::<zk_crd::Quantity>().map(|_| text.to_owned())
+}
+
 fn minutes(text: &str) -> Result<u16, &'static str> {
     let found = zk_settings::duration(text, Duration::from_mins(1));
     found
@@ -312,6 +328,24 @@ fn minutes(text: &str) -> Result<u16, &'static str> {
 pub(super) struct Named {
     /// The ensemble.
     pub(super) name: String,
+}
+
+/// Arguments of `resize`.
+#[derive(Debug, Args)]
+#[group(required = true)]
+pub(super) struct SizeArgs {
+    /// The memory limit of each member, such as 4Gi. A request that equals the old limit follows it.
+    #[arg(long, value_name = "SIZE", value_parser = size)]
+    pub(super) memory: Option<String>,
+    /// The size of each data volume, such as 20Gi. A lower spec.storage.autoExpand.max follows it.
+    #[arg(long, value_name = "SIZE", value_parser = size)]
+    pub(super) storage: Option<String>,
+    /// The size of each volume of spec.storage.log.
+    #[arg(long, value_name = "SIZE", value_parser = size)]
+    pub(super) log_storage: Option<String>,
+    /// The number of voters.
+    #[arg(long, value_name = "N")]
+    pub(super) replicas: Option<u8>,
 }
 
 /// Arguments of a request about one member.

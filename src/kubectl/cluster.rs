@@ -95,12 +95,16 @@ impl Cluster {
             "resourceVersion": ensemble.metadata.resource_version,
             "annotations": { edit.annotation: edit.value },
         }});
-        let params = PatchParams { field_manager: Some(MANAGER.to_owned()), ..PatchParams::default() };
-        match self.api::<ZkEnsemble>().patch(ensemble.name(), &params, &Patch::Merge(&patch)).await {
+        match self.patch(ensemble.name(), &patch).await {
             Ok(changed) => Ok(Some(changed)),
             Err(kube::Error::Api(status)) if status.is_conflict() => Ok(None),
             Err(error) => Err(explained(error)),
         }
+    }
+
+    pub(super) async fn patch(&self, name: &str, patch: &serde_json::Value) -> kube::Result<ZkEnsemble> {
+        let params = PatchParams { field_manager: Some(MANAGER.to_owned()), ..PatchParams::default() };
+        self.api::<ZkEnsemble>().patch(name, &params, &Patch::Merge(patch)).await
     }
 
     /// Evicts a pod, if the ensemble's disruption budget allows it.
@@ -126,6 +130,7 @@ pub(super) fn explained(error: kube::Error) -> anyhow::Error {
         kube::Error::Api(status) if status.code == 403 => {
             "you lack a right: the role `edit` of the namespace has those for ensembles"
         }
+        kube::Error::Api(status) if status.code == 422 => return anyhow!("{}", status.message),
         kube::Error::Api(_) => "the API server refused",
         _ => "the cluster cannot be reached",
     };

@@ -16,7 +16,6 @@ pub(super) const GROUPS: &[Group] = &[
             Entry::new("history", &["zoo /app/config", "zoo /app --recursive --backups"]),
             Entry::new("get", &["zoo /app/config --at 13:00", "zoo /app/config --at 2h --stat"]),
             Entry::new("check", &["zoo zoo-1"]),
-            Entry::new("acknowledge", &["zoo"]),
             Entry::new("aside", &["zoo"]),
             Entry::new("cli", &[]),
             Entry::new("report", &["zoo"]),
@@ -26,6 +25,7 @@ pub(super) const GROUPS: &[Group] = &[
         "Maintain",
         &[
             Entry::new("restart", &["zoo --wait"]),
+            Entry::new("resize", &["zoo --memory 4Gi", "zoo --storage 20Gi"]),
             Entry::new("pause", &["zoo"]),
             Entry::new("resume", &["zoo"]),
             Entry::new("approve", &["zoo"]),
@@ -40,6 +40,7 @@ pub(super) const GROUPS: &[Group] = &[
         &[
             Entry::new("fence", &["zoo zoo-1"]),
             Entry::new("unfence", &["zoo"]),
+            Entry::new("acknowledge", &["zoo"]),
             Entry::new(
                 "undelete",
                 &["zoo /app/config --at 14:00", "zoo /app/config --at 0x500001a2f --apply"],

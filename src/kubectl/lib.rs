@@ -8,12 +8,12 @@
 #[cfg(test)]
 extern crate zk_kubectl as _;
 
-mod aside;
 mod backup;
 mod check;
 mod cli;
 mod cluster;
 mod complete;
+mod direct;
 mod edits;
 mod forward;
 mod help;
@@ -83,43 +83,42 @@ async fn command(cli: Cli) -> anyhow::Result<ExitCode> {
 
 async fn on_cluster(scope: Scope, command: Command) -> anyhow::Result<ExitCode> {
     let cluster = Cluster::connect(&scope).await?;
-    let now = Timestamp::now();
+    let (now, output) = (Timestamp::now(), scope.output);
     match command {
         Command::Completion { .. } | Command::Version => {}
         Command::Status { name, all_namespaces, watch } => {
-            status::run(&cluster, name.as_deref(), all_namespaces, watch, scope.output).await?;
+            status::run(&cluster, name.as_deref(), all_namespaces, watch, output).await?
         }
         Command::Restart { name, wait } => {
-            follow(&cluster, &name, scope.output, wait, |_| Ok(edits::restart(now))).await?
+            follow(&cluster, &name, output, wait, |_| Ok(edits::restart(now))).await?
         }
-        Command::Pause { name } => {
-            ask(&cluster, &name, scope.output, |zk| Ok(edits::pause(zk, true))).await?
-        }
-        Command::Resume { name } => {
-            ask(&cluster, &name, scope.output, |zk| Ok(edits::pause(zk, false))).await?
-        }
-        Command::Approve { name } => ask(&cluster, &name, scope.output, edits::approve).await?,
-        Command::Acknowledge { name } => ask(&cluster, &name, scope.output, edits::acknowledge).await?,
+        Command::Pause { name } => ask(&cluster, &name, output, |zk| Ok(edits::pause(zk, true))).await?,
+        Command::Resume { name } => ask(&cluster, &name, output, |zk| Ok(edits::pause(zk, false))).await?,
+        Command::Approve { name } => ask(&cluster, &name, output, edits::approve).await?,
+        Command::Acknowledge { name } => ask(&cluster, &name, output, edits::acknowledge).await?,
         Command::Fence { name, members } => {
-            ask(&cluster, &name, scope.output, |ensemble| edits::fence(ensemble, &members)).await?;
+            ask(&cluster, &name, output, |zk| edits::fence(zk, &members)).await?
         }
         Command::Unfence { name, members } => {
-            ask(&cluster, &name, scope.output, |ensemble| edits::unfence(ensemble, &members)).await?;
+            ask(&cluster, &name, output, |zk| edits::unfence(zk, &members)).await?
         }
-        Command::Resync { name, member, wait } => {
-            follow(&cluster, &name, scope.output, wait, |ensemble| edits::resync(ensemble, &member, now))
-                .await?;
+        Command::Resize { name, sizes } => resize(&cluster, &name, sizes, output).await?,
+        Command::Resync { name, member, direct: true, .. } => {
+            direct::resync(&cluster, &scope, &name, &member).await?
         }
-        Command::Replace(args) => request(&cluster, &args, scope.output, REPLACE, edits::replace).await?,
-        Command::Move(args) => request(&cluster, &args, scope.output, MOVE, edits::relocate).await?,
+        Command::Resync { name, member, wait, .. } => {
+            follow(&cluster, &name, output, wait, |zk| edits::resync(zk, &member, now)).await?
+        }
+        Command::Replace(args) => request(&cluster, &args, output, REPLACE, edits::replace).await?,
+        Command::Move(args) => request(&cluster, &args, output, MOVE, edits::relocate).await?,
         Command::Lead { request: args, confirm } => {
             recover::confirm_lead(&cluster, &scope, &args, confirm.as_deref()).await?;
-            request(&cluster, &args, scope.output, LEAD, edits::lead).await?;
+            request(&cluster, &args, output, LEAD, edits::lead).await?
         }
         Command::Recover(args) => {
             let ensemble = cluster.get(&args.name).await?;
             recover::prepare(&cluster, &ensemble, &args).await?;
-            ask(&cluster, &args.name, scope.output, |ensemble| recover::edit(ensemble, &args, now)).await?;
+            ask(&cluster, &args.name, output, |zk| recover::edit(zk, &args, now)).await?
         }
         Command::Drain { name, member } => {
             let pod = edits::member(&cluster.get(&name).await?, &member)?.name.clone();
@@ -127,22 +126,22 @@ async fn on_cluster(scope: Scope, command: Command) -> anyhow::Result<ExitCode> 
             println!("{} drains; it comes back by itself", Plain(&pod));
         }
         Command::Check { name, member } => return check::run(&cluster, &scope, &name, &member).await,
-        Command::Aside { name } => return aside::list(&cluster, &scope, &name).await,
+        Command::Aside { name } => return direct::list(&cluster, &scope, &name).await,
         Command::Discard { name, member, item } => {
-            aside::discard(&cluster, &scope, &name, &member, &item).await?
+            direct::discard(&cluster, &scope, &name, &member, &item).await?
         }
         Command::Incident(command) => return incident::run(&cluster, &scope, &command).await,
         Command::Cli { name, words } => return shell::run(&cluster, &scope, &name, &words).await,
         Command::Promote { name, cancel } => {
-            ask(&cluster, &name, scope.output, |ensemble| edits::promote(ensemble, cancel)).await?
+            ask(&cluster, &name, output, |zk| edits::promote(zk, cancel)).await?
         }
         Command::Backup { name, timeout } => {
-            ask(&cluster, &name, scope.output, |ensemble| backup::edit(ensemble, BACKUP, now)).await?;
-            backup::take(&cluster, &name, timeout, scope.output).await?;
+            ask(&cluster, &name, output, |zk| backup::edit(zk, BACKUP, now)).await?;
+            backup::take(&cluster, &name, timeout, output).await?
         }
         Command::Backups(args) => {
             let listings = backup::listings(&cluster, &scope, args.name.as_deref()).await?;
-            destination::print(listings, scope.output.is_some());
+            destination::print(listings, output.is_some());
         }
         Command::Drill { args, timeout } => drill(&cluster, &scope, args.backups.name, timeout).await?,
         Command::Export { name, file } => transfer::export(&cluster, &scope, &name, &file).await?,
@@ -150,6 +149,26 @@ async fn on_cluster(scope: Scope, command: Command) -> anyhow::Result<ExitCode> 
         Command::Report { name, file } => report::run(&cluster, &scope, &name, file, now).await?,
     }
     Ok(ExitCode::SUCCESS)
+}
+
+async fn resize(
+    cluster: &Cluster,
+    name: &str,
+    sizes: cli::SizeArgs,
+    output: Option<Output>,
+) -> anyhow::Result<()> {
+    let cli::SizeArgs { memory, storage, log_storage, replicas } = sizes;
+    let patch =
+        zk_crd::Sizes { memory, storage, log_storage, replicas }.patch(&cluster.get(name).await?.spec);
+    let changed = cluster.patch(name, &patch).await.map_err(cluster::explained)?;
+    let status = edits::hint(&changed, "status");
+    show(
+        &changed,
+        &format!(
+            "{name} now has {patch}. Make the same change in your manifest. {status} shows the progress"
+        ),
+        output,
+    )
 }
 
 /// Has the agent replay each backup, and prints the results.

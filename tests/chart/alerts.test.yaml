@@ -189,7 +189,7 @@ tests:
           - exp_labels: { severity: critical, namespace: "prod", ensemble: "zoo", member: "2", pod: "zoo-1" }
             exp_annotations:
               summary: Member zoo-1 of ZooKeeper ensemble prod/zoo failed its resync.
-              description: Its copy of the leader's data has a different digest. It serves no clients until a resync succeeds. The operator tries again.
+              description: It gets no data from a leader, or its copy has a different digest. It serves no clients until a resync succeeds.
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#resyncfailed
       - alertname: ResyncFailed
         eval_time: 4m
@@ -212,6 +212,31 @@ tests:
               summary: ZooKeeper ensemble prod/zoo has no quorum and serves no clients.
               description: For one minute, no leader has had a synced majority of the voters. Do not delete any volume.
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#quorumlost
+
+  - name: All pods lose their addresses while the operator is down. Another ensemble was deleted before, and a third hibernates
+    interval: 1m
+    input_series:
+      - series: 'leader_election_master_status{name="zk-operator"}'
+        values: '1x4 stale'
+      - series: 'zk_ensemble_rollout_phase{namespace="prod", ensemble="zoo", phase="Complete"}'
+        values: '1x4 stale'
+      - series: 'member_serving{namespace="prod", ensemble="zoo"}'
+        values: '1x6 stale'
+      - series: 'zk_ensemble_rollout_phase{namespace="prod", ensemble="deleted", phase="Complete"}'
+        values: '1x2 stale'
+      - series: 'member_serving{namespace="prod", ensemble="deleted"}'
+        values: '1x2 stale'
+      - series: 'zk_ensemble_rollout_phase{namespace="prod", ensemble="asleep", phase="Complete"}'
+        values: '0x4 stale'
+      - series: 'zk_ensemble_rollout_phase{namespace="prod", ensemble="asleep", phase="Hibernating"}'
+        values: '1x4 stale'
+      - series: 'member_serving{namespace="prod", ensemble="asleep"}'
+        values: '1x5 stale'
+    promql_expr_test:
+      - expr: count by (ensemble) (ALERTS{alertname="QuorumLost", alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - { labels: '{ensemble="zoo"}', value: 1 }
 
   - name: NotServing
     interval: 1m

@@ -9,6 +9,7 @@ from zkharness.divergence import make_divergent
 from zkharness.incidents import obey, wait_healed
 from zkharness.kubernetes import node_is_ready, nodes_lost
 from zkharness.operators import WATCHES_NODES
+from zkharness.policies import in_network
 from zkharness.prometheus import Prometheus
 from zkharness.recordings import RULES
 from zkharness.resources import LONG_MEMORY, ZkEnsemble
@@ -105,7 +106,7 @@ def test_disks_that_fill_up_alert_until_the_user_grows_the_volumes(operator, nam
     with client(zoo.address()) as zk:
         with pytest.raises(SystemZookeeperError):
             zk.create("/more", b"data")
-        page.run("DiskPressure", "patch", SIZE="256Mi")
+        page.run("DiskPressure", "resize", SIZE="256Mi")
         prometheus.wait_silent(*alerts)
         zk.create("/more", b"data")
     assert zoo.condition("StorageHealthy")["status"] == "True"
@@ -141,7 +142,12 @@ def test_a_damaged_member_that_waits_for_a_person_pages(operator, namespace, sto
     with Volume(namespace, zoo.follower()).offline() as volume:
         volume.shell("truncate --size=10 snapshot.* log.*")
     story.reach("damage-under-manual", volume.pod)
+    # Fault: a resync that could not go on ended the page.
+    pod, rule = zoo.pods()[volume.pod], ("OUTPUT", "--protocol=tcp", "--dport=2888", "--jump=DROP")
+    in_network(pod, "iptables", "--append", *rule)
     obey(zoo, "resync")
+    story.reach("resync-hangs", volume.pod)
+    in_network(pod, "iptables", "--delete", *rule)
     wait_healed(zoo)
     story.assert_pages_ended()
 

@@ -135,7 +135,7 @@ def test_an_old_ensemble_with_tls_and_sasl_is_not_replaced_while_it_only_restart
     zoo.apply().wait_message("Progressing", "stop the old voters", 180)
     # All old voters are down at once.
     with writing(zoo.address(), 1, outage=True) as writers:
-        namespace.kubectl("delete", "pod", *SELECTOR)
+        namespace.delete_pods(*SELECTOR)
         old.wait_modes()
         wait_writes(writers, timeout_s=90)
         zoo.wait_message("Progressing", "stop the old voters")

@@ -76,7 +76,7 @@ def test_full_disks_that_grow_only_in_a_new_pod(operator, namespace, auto):
             Volume(namespace, pod).fill(free_kib=7000)
         wait_until(lambda: "short of disk" in namespace.zk("status", "zoo"), 60, "the status shows the disks", pause_s=1)
         if not auto:
-            obey(zoo, '"size":"256Mi"')
+            obey(zoo, "--storage 256Mi")
         wait_healed(zoo)
     assert sorted(zoo.restarted()) == [1, 2, 3]
     assert {claim["status"]["capacity"]["storage"] for claim in namespace.list("pvc").values()} == {"256Mi"}
@@ -91,7 +91,7 @@ def test_disks_that_refuse_writes_get_their_new_pods_at_once(operator, namespace
         for pod in zoo.pods():
             Volume(namespace, pod).fill(free_kib=512)
         wait_no_writes(writers)
-        obey(zoo, '"size":"256Mi"')
+        obey(zoo, "--storage 256Mi")
         with timed("from the new size to service", 90):
             wait_writes(writers, 3, timeout_s=90)
         wait_healed(zoo)

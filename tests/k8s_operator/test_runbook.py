@@ -153,10 +153,7 @@ def members_do_not_trust_each_other(site, uses, path):
         name = json.loads(page.run("CertificateExpires", "get zke"))["quorum"]["secretName"]
         page.expect("CertificateExpires", "get secret", "keeper", "notAfter=", SECRET=name)
         zoo.namespace.kubectl("patch", "secret", name, "-p", json.dumps({"stringData": {"ca.crt": Path(other.trust["pem"]).read_text()}}))
-        # The wait of kubectl can outlast pods that come back under their names.
-        old = zoo.namespace.uids("pods")
-        zoo.namespace.kubectl("delete", "pod", *old, "--wait=false")
-        until(lambda: not old.items() & zoo.namespace.uids("pods").items(), "the old pods are gone")
+        zoo.namespace.delete_pods(*zoo.pods())
         until(lambda: [pod["status"]["phase"] for pod in zoo.pods().values()] == ["Running"] * 3, "the new pods run")
         wait_reason(zoo, "Available", "NoLeader")
         until(lambda: "certificate" in page.run("Runbook", "--tail", POD="keeper-2"), "the log names the cause")
@@ -255,7 +252,7 @@ def the_memory_is_full(site):
         page.expect("MemoryWillFill", "zk du", "/large")
         limits = [{"type": "Container", "max": {"memory": "200Mi"}}]
         zoo.namespace.apply({"apiVersion": "v1", "kind": "LimitRange", "metadata": {"name": "small"}, "spec": {"limits": limits}})
-        page.run("WritesRefused", "patch", MEMORY="256Mi")
+        page.run("WritesRefused", "resize", MEMORY="256Mi")
         page.run("DrainOverran", "patch")
         wait_reason(zoo, "PodsAdmitted", "PodRefused")
         page.expect("PodRefused", "describe", "200Mi")
@@ -288,7 +285,7 @@ def a_disk_fills_and_a_backup_is_damaged(site):
         Volume(zoo.namespace, "keeper-0").fill(free_kib=5000)
         wait_reason(zoo, "StorageHealthy", "DiskPressure")
         page.expect("DiskPressure", "get pvc", "data-keeper-0", "128Mi")
-        page.run("DiskPressure", "patch", SIZE="256Mi")
+        page.run("DiskPressure", "resize", SIZE="256Mi")
         zoo.wait("StorageHealthy", WAIT_S)
 
         wait_reason(ZkEnsemble(zoo.namespace, "keeper-headless").apply(), "Ready", "NameTaken")
@@ -376,11 +373,10 @@ def test_a_user_repairs_the_quorum_without_an_operator(operator, namespace, tmp_
             zoo.kill(damaged)
             until(lambda: fact("data_error"), "the member finds the damage")
             namespace.zk("resync", zoo.name, damaged)
-            page.run("OperatorDown", "zk-server resync", POD=damaged)
+            page.run("OperatorDown", "--direct", POD=damaged)
             until(lambda: fact("synced"), "the quorum is back")
             assert zoo.served_by(damaged, "/kept") == b"here"
             quarantine = volume.shell("ls -d ../quarantine-*")
-            page.run("OperatorDown", "annotate")
     finally:
         operator.start()
     # A resync comes before a rollout, so a request that still waited would have run by the end of this one.

@@ -110,7 +110,8 @@ fn a_restore_into_empty_volumes_never_reports_old_data() {
 
 #[test]
 fn the_old_volume_that_would_win_an_election_is_chosen_when_all_were_read() {
-    let read = |epoch, zxid| Ok((epoch, Zxid(zxid)));
-    assert_eq!(newest(vec![("a", read(1, 9)), ("b", read(2, 7)), ("c", read(2, 5))]), Ok("b"));
-    assert_eq!(newest(vec![("a", read(1, 9)), ("b", Err("not yet".to_owned()))]), Err("not yet".to_owned()));
+    let read = |epoch, zxid| Ok(Some((epoch, Zxid(zxid))));
+    assert_eq!(newest(vec![("a", read(1, 9)), ("b", read(2, 7)), ("c", read(2, 5))]), Ok(Some("b")));
+    assert_eq!(newest(vec![("a", Ok(None)), ("b", read(1, 9))]), Ok(None));
+    assert_eq!(newest(vec![("a", Ok(None)), ("b", Err("damaged".to_owned()))]), Err("damaged".to_owned()));
 }

@@ -212,7 +212,7 @@ fn the_only_voter_keeps_its_deleted_claim_until_there_are_more() {
         "{}",
         fake.picture()
     );
-    let command = r#"kubectl patch zke zoo --type merge -p '{"spec":{"replicas":3}}'"#;
+    let command = "kubectl zk resize zoo --replicas 3";
     assert_eq!(fake.next_command().as_deref(), Some(command));
     fake.obey(command);
     // Fault: the rollout waited for the new voters, and they for the rollout.

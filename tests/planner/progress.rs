@@ -80,7 +80,7 @@ type Story = fn(&mut Fake);
 
 #[test]
 fn each_incident_takes_at_most_one_command() {
-    let double = r#"kubectl patch zke zoo --type merge -p '{"spec":{"storage":{"size":"40Gi"}}}'"#;
+    let double = "kubectl zk resize zoo --storage 40Gi";
     let incidents: [(Story, &[&str]); 9] = [
         (Fake::recreate, &[]),
         (disks_fill, &[double]),

@@ -77,7 +77,7 @@ fn data_that_has_outgrown_the_size_in_the_spec_gets_a_command() {
     fake.disks.stored = 25 * GI;
     fake.run(2);
     fake.spec().storage.storage_class_name = Some("fast".to_owned());
-    let raise = r#"kubectl patch zke zoo --type merge -p '{"spec":{"storage":{"size":"40Gi"}}}'"#;
+    let raise = "kubectl zk resize zoo --storage 40Gi";
     assert_eq!(heal_by_status(&mut fake), [raise]);
     assert_eq!(moved(&fake), ["2", "3", "1"]);
 }

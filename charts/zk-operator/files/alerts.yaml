@@ -35,6 +35,7 @@ groups:
 
       # 0 if no member serves writes. A target that is down does not serve, unless the operator knows better.
       # A Java member may serve while most targets are up. Without a leader, it removes znode_count.
+      # If the last target goes while no operator is active, the pods may have no address. That pages, unless another alert does.
       - record: zkensemble:serving
         expr: |
           max by (namespace, ensemble) (
@@ -46,6 +47,11 @@ groups:
               or up * on (job, namespace, ensemble) group_left () (avg by (job, namespace, ensemble) (up) > bool 0.5)
             ) and on (job, namespace, ensemble) last_over_time(member_serving[1d])
           )
+          or 0 * zkensemble:serving
+            and on (namespace, ensemble) last_over_time(zk_ensemble_rollout_phase{phase="Complete"}[1d])
+            unless on (namespace, ensemble) last_over_time(zk_ensemble_rollout_phase{phase="Hibernating"}[10m]) == 1
+            unless on () leader_election_master_status{name="zk-operator"} == 1
+            unless on (namespace, ensemble) ALERTS{severity="critical", alertname!="QuorumLost", alertstate="firing"}
 
       # When a leader last had all voters.
       - record: zkensemble:whole_timestamp_seconds
@@ -149,7 +155,7 @@ groups:
           severity: critical
         annotations:
           summary: Member {{ or $labels.pod $labels.member }} of ZooKeeper ensemble {{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.ensemble }} failed its resync.
-          description: Its copy of the leader's data has a different digest. It serves no clients until a resync succeeds. The operator tries again.
+          description: It gets no data from a leader, or its copy has a different digest. It serves no clients until a resync succeeds.
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#resyncfailed
 
       - alert: HistoryKept

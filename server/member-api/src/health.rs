@@ -73,6 +73,15 @@ impl<Id> MemberFacts<Id> {
         phase.is_some_and(|phase| !matches!(phase, ResyncPhase::Done | ResyncPhase::Failed))
     }
 
+    /// Whether a resync has begun long ago, and no data arrives. A full disk is a problem of its own.
+    #[must_use]
+    pub fn resync_hangs(&self) -> bool {
+        // An earlier server reports no transfer. It has no `set_aside` either.
+        let limit_ms = if self.set_aside.is_some() { 30_000 } else { 600_000 };
+        let is_late = self.resync.as_ref().is_some_and(|resync| resync.decided_ms_ago > limit_ms);
+        self.resyncing() && is_late && self.synchronization.is_none() && !self.disk_pressure()
+    }
+
     /// The problems that a member knows by itself, by their reasons in the operator's status, and whether it has each. The server
     /// and the operator both export them for the alerts. One cause gives one problem, besides `NoLeader`.
     #[must_use]
@@ -87,7 +96,7 @@ impl<Id> MemberFacts<Id> {
             ("DataUnusable", waits && !is_wrong && !is_usable),
             ("DataInDoubt", waits && is_usable && self.doubt.is_some()),
             ("EpochFileUnhealthy", waits && knows_epochs && self.epoch_trouble().is_some()),
-            ("ResyncFailed", has_failed),
+            ("ResyncFailed", has_failed || self.resync_hangs()),
             ("HistoryKept", self.kept_histories.as_ref().is_some_and(|kept| !kept.is_empty())),
             ("DiskPressure", self.disk_pressure()),
             ("DiskFull", self.leads() && self.disk() == DiskState::Critical),

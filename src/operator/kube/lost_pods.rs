@@ -9,7 +9,7 @@ use tokio::task::JoinSet;
 use tracing::warn;
 use zk_crd::{LostPod, ZkEnsemble};
 use zk_plan::template::objects::admin_secret;
-use zk_plan::volumes::lost_pods::{remember, replaced_at};
+use zk_plan::volumes::lost_pods::{ran_before, remember, replaced_at};
 use zk_plan::{Layout, MemberFacts, MemberId, POD_ADMIN_PORT, Timestamp};
 use zk_probe::{Act, ProbeError};
 
@@ -27,8 +27,8 @@ const CLEANUP: Duration = Duration::from_secs(300);
 /// The tasks end with this value, and so with the lease.
 #[derive(Debug, Default)]
 pub(super) struct Searches {
-    /// The pods and the token with which the tasks began.
-    input: (Vec<LostPod>, Option<String>),
+    /// The pods, the token and the Secret with which the tasks began.
+    input: (Vec<LostPod>, Option<String>, Option<String>),
     tasks: JoinSet<LostPod>,
 }
 
@@ -41,13 +41,15 @@ impl Searches {
             all.retain(|pod| *pod != ended);
         }
         let replaced = all.iter().filter(|pod| replaced_at(pod, &seen.observed).is_some());
-        let input = (replaced.cloned().collect(), seen.token.clone());
+        let secret = seen.pods.values().find_map(admin_secret).map(str::to_owned);
+        let input = (replaced.cloned().collect(), seen.token.clone(), secret);
         if input != self.input {
             let search = |pod: &LostPod| Search {
                 cluster: cluster.clone(),
                 ensemble: ensemble.clone(),
                 layout: seen.observed.layout.clone(),
                 token: seen.token.clone().unwrap_or_default(),
+                secret: input.2.clone(),
                 pod: pod.clone(),
             };
             self.tasks = input.0.iter().map(|pod| search(pod).run()).collect();
@@ -62,6 +64,8 @@ struct Search {
     ensemble: ZkEnsemble,
     layout: Layout,
     token: String,
+    /// It has the certificate of the admin ports.
+    secret: Option<String>,
     pod: LostPod,
 }
 
@@ -91,22 +95,30 @@ impl Search {
     }
 
     async fn fence(&self, facts: &MemberFacts) -> anyhow::Result<()> {
-        let Self { cluster, ensemble, layout, token, pod } = self;
+        let Self { cluster, ensemble, layout, token, secret, pod } = self;
         let (id, node) = (MemberId(pod.member), &pod.node);
         let member = layout.address(ensemble.name(), id);
         let line = format!("server.{id}={}:", member.host);
         if facts.my_id != id || !facts.config.as_ref().is_some_and(|config| config.contains(&line)) {
             return Ok(());
         }
-        // The new pod may have got the old address. Its status has that only a moment after its start.
         let pods = Api::<Pod>::namespaced(cluster.client.clone(), &ensemble.namespace().unwrap_or_default());
-        let new = pods.get(&member.name).await?;
-        if address(&new) == Some(&pod.address) {
-            return Ok(());
+        if let Some(new) = pods.get_opt(&member.name).await? {
+            // The new pod may have got the old address. Its status has that only a moment after its start.
+            if address(&new) == Some(&pod.address) {
+                return Ok(());
+            }
+            let has_node = new.spec.as_ref().is_some_and(|spec| spec.node_name.is_some());
+            let is_older = new
+                .creation_timestamp()
+                .is_some_and(|time| ran_before(facts.uptime_ms, time.0, Timestamp::now()));
+            anyhow::ensure!(
+                address(&new).is_some() || !has_node || is_older,
+                "the new {} has no address yet",
+                member.name
+            );
         }
-        let may_run = new.spec.as_ref().is_some_and(|spec| spec.node_name.is_some());
-        anyhow::ensure!(address(&new).is_some() || !may_run, "the new {} has no address yet", member.name);
-        let tls = cluster.member_tls(ensemble, layout, id, admin_secret(&new)).await?;
+        let tls = cluster.member_tls(ensemble, layout, id, secret.as_deref()).await?;
         let fence = Act::Fence { reason: "the member has got a new volume".to_owned() };
         zk_probe::act(&pod.address, POD_ADMIN_PORT, tls.as_ref(), token, &fence).await?;
         let note = format!(

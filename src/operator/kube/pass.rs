@@ -19,7 +19,6 @@ use super::events::{Event, log_problems};
 use super::introductions::Introductions;
 use super::lost_pods::Searches;
 use super::publish::Published;
-use super::restore::READS;
 use super::seen::Seen;
 use super::unwatched::UnwatchedObjects;
 use super::{Cluster, Error, templates};
@@ -214,12 +213,13 @@ impl Cluster {
             (&blueprint.ensemble.spec, Agents::new(self, blueprint, &seen.agents, deployed));
         match (seen.record.as_ref().map(|record| record.begun), &spec.bootstrap, &spec.backup) {
             (Some(false), Some(bootstrap), _) => {
-                let waits = agents.restore(bootstrap, status.restore.get_or_insert_default()).await.err();
-                if waits.as_ref().is_none_or(|why| why.contains(READS)) {
-                    status.activity = Some(zk_crd::RESTORING.to_owned());
-                }
-                if let Some(why) = waits {
+                let restore = status.restore.get_or_insert_default();
+                if let Err(why) = agents.restore(bootstrap, restore).await {
                     status.explain(ConditionType::Progressing, &why);
+                } else {
+                    let work = if restore.tree.is_some() { "installs" } else { "reads" };
+                    status.explain(ConditionType::Progressing, &format!("an agent {work} the data"));
+                    status.activity = Some(zk_crd::RESTORING.to_owned());
                 }
             }
             (.., backup) if seen.observed.hibernates(blueprint.ensemble) => {

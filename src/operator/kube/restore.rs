@@ -11,12 +11,12 @@ use zk_plan::volumes::old_volumes;
 use super::agents::Agents;
 use super::{PAGE_SIZE, api_message};
 
-/// The only wait of a restore that needs no user, however long it takes.
-pub(super) const READS: &str = "an agent reads the data";
 /// Seconds within which the pod of an agent that works is ready.
 const REPORT_SECONDS: i64 = 60;
 
 impl Agents<'_> {
+    /// Success means that the restore needs no user, however long it takes. `status` has no tree while an agent reads.
+    ///
     /// # Errors
     /// What the restore waits for, or why it is refused.
     pub(super) async fn restore(
@@ -31,16 +31,17 @@ impl Agents<'_> {
             let chosen = status.claim.take();
             let volumes = self.old_volumes(volumes).await?;
             let volume = match volumes.iter().find(|volume| Some(&volume.claim) == chosen.as_ref()) {
-                Some(volume) => volume.clone(),
+                Some(volume) => Some(volume.clone()),
                 None => self.newest(volumes).await?,
             };
+            let Some(volume) = volume else { return Ok(()) };
             status.claim = Some(volume.claim.clone());
             Job::Adopt { volume, install: true }
         } else {
             let ensemble = &self.blueprint.ensemble;
             return Err(format!("run `{} restore {} FILE`", ensemble.plugin(), ensemble.name()));
         };
-        status.tree = Some(self.read(&job).await?.1);
+        status.tree = self.read(&job).await?.map(|(_, tree)| tree).or(status.tree.take());
         Ok(())
     }
 
@@ -54,19 +55,20 @@ impl Agents<'_> {
         self.age(&Job::Restore(backup.clone())).is_some_and(|seconds| seconds < REPORT_SECONDS)
     }
 
-    /// The epoch and the tree that an agent has read.
-    async fn read(&mut self, job: &Job) -> Result<(u32, TreeStatus), String> {
+    /// The epoch and the tree that an agent has read. None while it reads.
+    async fn read(&mut self, job: &Job) -> Result<Option<(u32, TreeStatus)>, String> {
         let report = self.run(job).await?;
         report.problem.map_or(Ok(()), Err)?;
-        Ok((report.epoch, report.tree.ok_or(READS)?))
+        Ok(report.tree.map(|tree| (report.epoch, tree)))
     }
 
     /// Lets an agent read each volume, and returns the one that the planner chooses.
-    async fn newest(&mut self, volumes: Vec<OldVolume>) -> Result<OldVolume, String> {
+    async fn newest(&mut self, volumes: Vec<OldVolume>) -> Result<Option<OldVolume>, String> {
         let mut all = Vec::new();
         for volume in volumes {
             let read = self.read(&Job::Adopt { volume: volume.clone(), install: false }).await;
-            all.push((volume, read.and_then(|(epoch, tree)| Ok((epoch, tree.zxid.parse()?)))));
+            let rank = |(epoch, tree): (u32, TreeStatus)| Ok((epoch, tree.zxid.parse()?));
+            all.push((volume, read.and_then(|read| read.map(rank).transpose())));
         }
         old_volumes::newest(all)
     }

@@ -31,6 +31,11 @@ const WHAT: &str = "to take over the leader's data";
 
 /// Why the resync of the member failed. None if it has joined all the same.
 pub(crate) fn failure(seat: &Seat<'_>, facts: &MemberFacts) -> Option<String> {
+    if facts.resync_hangs() {
+        return Some(format!(
+            "{seat} gets no data for its resync: check that it reaches a leader, and read its log"
+        ));
+    }
     let resync = facts.resync.as_ref().filter(|resync| resync.phase == ResyncPhase::Failed)?;
     let error = resync.error.as_deref().unwrap_or("no reason was given");
     (seat.standing != Standing::Joined)

@@ -9,7 +9,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::jiff::Timestamp;
 use zk_crd::{ConditionExt as _, ConditionType, Phase, Problem, Reason, RequestState, ZkEnsembleStatus};
 
-use super::kinds::{self, MOMENT, START};
+use super::kinds::{self, MOMENT, START, blocks_start};
 use super::summary;
 
 /// Seconds for which an election is news. An operator that starts later does not report it again.
@@ -81,22 +81,15 @@ pub fn only_in<'a>(status: &'a [Problem], other: &'a [Problem]) -> impl Iterator
     status.iter().filter(|one| other.iter().all(|it| (&it.reason, &it.member) != (&one.reason, &one.member)))
 }
 
-/// The problems that have ended. A member that is away for another cause now has not come back.
+/// The problems that have ended.
 pub fn ended<'a>(before: &'a [Problem], now: &'a [Problem]) -> impl Iterator<Item = &'a Problem> {
-    let is_away = |old: &Problem| now.iter().any(|new| new.member == old.member && kinds::is_absence(new));
-    only_in(before, now).filter(move |old| !(kinds::is_absence(old) && is_away(old)))
+    before.iter().filter(|old| !now.iter().any(|new| kinds::goes_on(old, new)))
 }
 
 /// A member that is away for a restart has the events of that step.
 fn has_event(problem: &Problem, status: &ZkEnsembleStatus, now: Timestamp) -> bool {
     let may_restart = kinds::is_absence(problem) && problem.reason != Reason::Resyncing.to_string();
     !may_restart || kinds::is_overdue(problem, now) || blocks_start(problem, status, now)
-}
-
-fn blocks_start(problem: &Problem, status: &ZkEnsembleStatus, now: Timestamp) -> bool {
-    status.rollout.phase == Phase::Bootstrapping
-        && kinds::is_absence(problem)
-        && kinds::lasted(problem, now) >= MOMENT
 }
 
 /// The notice for each subject. None while its state is unknown.
@@ -171,7 +164,11 @@ fn of_condition(condition: &Condition, status: &ZkEnsembleStatus, now: Timestamp
     Some(Notice {
         warning: !good && lasted >= patience(condition, status),
         reason: reason.clone(),
-        note: if condition.message.is_empty() { reason } else { &condition.message }.clone(),
+        note: if condition.message.is_empty() {
+            format!("The condition {} is {} now", condition.type_, condition.status)
+        } else {
+            condition.message.clone()
+        },
         instance: holds.to_string(),
         good,
         is_problem: status

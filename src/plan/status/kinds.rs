@@ -2,7 +2,7 @@
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
-use zk_crd::{Problem, Reason, ZkEnsembleStatus};
+use zk_crd::{Phase, Problem, Reason, ZkEnsembleStatus};
 
 use super::wording::sentence;
 
@@ -96,6 +96,15 @@ pub(super) fn is_absence(problem: &Problem) -> bool {
     is_from(&problem.reason, Source::Absence)
 }
 
+/// A member that is away for another cause now has not come back.
+pub(super) fn goes_on(old: &Problem, new: &Problem) -> bool {
+    old.member == new.member && (old.reason == new.reason || is_absence(old) && is_absence(new))
+}
+
+pub(super) fn blocks_start(problem: &Problem, status: &ZkEnsembleStatus, now: Timestamp) -> bool {
+    status.rollout.phase == Phase::Bootstrapping && is_absence(problem) && lasted(problem, now) >= MOMENT
+}
+
 /// Adds the problems that only conditions have, and gives each problem its place, its weight and its time. An adapter calls it
 /// again after it has changed a condition.
 pub fn complete(status: &mut ZkEnsembleStatus, before: Option<&ZkEnsembleStatus>, now: Timestamp) {
@@ -110,10 +119,7 @@ pub fn complete(status: &mut ZkEnsembleStatus, before: Option<&ZkEnsembleStatus>
     }
     problems.sort_by_key(|problem| rank(&problem.reason));
     for new in problems {
-        let is_same = |old: &&Problem| {
-            old.member == new.member && (old.reason == new.reason || is_absence(old) && is_absence(new))
-        };
-        let old = before.and_then(|before| before.problems.iter().find(is_same));
+        let old = before.and_then(|before| before.problems.iter().find(|old| goes_on(old, new)));
         new.since = old.and_then(|old| old.since.clone()).or(Some(Time(now)));
         new.urgent = rank(&new.reason).is_some_and(|rank| KINDS[rank].2);
     }

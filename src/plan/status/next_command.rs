@@ -3,7 +3,7 @@
 
 use serde_json::{Value, json};
 use zk_crd::{
-    FENCE, NextCommand, Phase, Quantity, RequestKind, RequestState, ResyncPolicy, ZkEnsembleStatus, in_words,
+    FENCE, NextCommand, Phase, RequestKind, RequestState, ResyncPolicy, Sizes, ZkEnsembleStatus, in_words,
 };
 
 use super::kinds::MOMENT;
@@ -67,6 +67,11 @@ impl Advisor<'_> {
 
     fn patch(&self, purpose: &str, spec: &Value) -> Option<NextCommand> {
         self.kubectl(purpose, "patch", &format!("--type merge -p '{}'", json!({ "spec": spec })))
+    }
+
+    fn resize(&self, purpose: &str, sizes: &Sizes) -> Option<NextCommand> {
+        let next = self.plugin(purpose, "resize", None).filter(|_| *sizes != Sizes::default())?;
+        Some(NextCommand { command: format!("{}{sizes}", next.command), ..next })
     }
 
     /// Whether an open request of this kind names the member.
@@ -202,23 +207,20 @@ impl Advisor<'_> {
 
     fn raise_memory(&self) -> Option<NextCommand> {
         let enough = self.scene.view.too_small.as_ref().map(|limit| limit.enough);
-        let memory = in_words(enough.or_else(|| super::memory::doubled_limit(self.scene))?);
-        self.patch("To give the data room", &json!({ "resources": { "limits": { "memory": memory } } }))
+        let memory = enough.or_else(|| super::memory::doubled_limit(self.scene)).map(in_words);
+        self.resize("To give the data room", &Sizes { memory, ..Sizes::default() })
     }
 
     fn add_voters(&self) -> Option<NextCommand> {
-        let command = self.patch("To save the data", &json!({ "replicas": 3 }));
+        let command = self.resize("To save the data", &Sizes { replicas: Some(3), ..Sizes::default() });
         command.filter(|_| deleted_claims::needs_voters(self.scene))
     }
 
     fn grow(&self) -> Option<NextCommand> {
-        let mut storage =
-            storage::needed_size(self.scene, Disk::Data).map_or(Value::Null, |size| self.resized(&size));
-        if let Some(size) = storage::needed_size(self.scene, Disk::Log) {
-            storage["log"]["size"] = json!(size);
-        }
-        self.patch("To double the volumes, if their class lets them grow", &json!({ "storage": storage }))
-            .filter(|_| !storage.is_null())
+        let [storage, log_storage] =
+            [Disk::Data, Disk::Log].map(|disk| storage::needed_size(self.scene, disk));
+        let sizes = Sizes { storage, log_storage, ..Sizes::default() };
+        self.resize("To double the volumes, if their class lets them grow", &sizes)
     }
 
     /// The members that are to get a new volume.
@@ -239,28 +241,10 @@ impl Advisor<'_> {
     /// A member that is to get a new volume needs one that its data fits into.
     fn make_room(&self) -> Option<NextCommand> {
         let scene = self.scene;
-        let size = storage::sizes(scene.observed)?
+        let storage = storage::sizes(scene.observed)?
             .data
-            .filter(|_| self.moving().any(|seat| storage::outgrows_new_volume(scene, seat)))?;
-        self.patch("To make new volumes as large as the old ones", &json!({ "storage": self.resized(&size) }))
-    }
-
-    /// The fields of `spec.storage` for this size of the data volumes.
-    fn resized(&self, size: &str) -> Value {
-        let bytes = |text: &str| text.parse::<Quantity>().ok();
-        let mut storage = json!({ "size": size });
-        if self
-            .scene
-            .ensemble
-            .spec
-            .storage
-            .auto_expand
-            .as_ref()
-            .is_some_and(|auto| bytes(&auto.max) < bytes(size))
-        {
-            storage["autoExpand"]["max"] = json!(size);
-        }
-        storage
+            .filter(|_| self.moving().any(|seat| storage::outgrows_new_volume(scene, seat)));
+        self.resize("To make new volumes as large as the old ones", &Sizes { storage, ..Sizes::default() })
     }
 
     fn unfence(&self) -> Option<NextCommand> {

@@ -51,10 +51,8 @@ pub fn of(ensemble: &ZkEnsemble, now: Timestamp) -> (Mood, &'static str) {
         return (Mood::Bad, "not reachable");
     }
     if !status.is_true(ConditionType::Available) {
-        let blocks = |it: &Problem| {
-            it.urgent && kinds::is_overdue(it, now)
-                || kinds::is_absence(it) && kinds::lasted(it, now) >= kinds::MOMENT
-        };
+        let blocks =
+            |it: &Problem| it.urgent && kinds::is_overdue(it, now) || kinds::blocks_start(it, status, now);
         let refused = status.problems.iter().any(blocks);
         return match status.rollout.phase == Phase::Bootstrapping {
             true if refused => (Mood::Bad, "cannot start"),

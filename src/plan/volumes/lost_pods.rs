@@ -46,3 +46,22 @@ pub fn remember<'a>(
 pub fn replaced_at(pod: &LostPod, observed: &Observed) -> Option<Timestamp> {
     Some(observed.volumes.get(&MemberId(pod.member))?.created_at).filter(|time| *time != pod.claimed_at.0)
 }
+
+/// Whether a process is too old to be that of a pod with this time of creation, even if the clocks differ by 30 s.
+#[must_use]
+pub fn ran_before(uptime_ms: u64, created: Timestamp, now: Timestamp) -> bool {
+    i128::from(uptime_ms) > now.duration_since(created).as_millis().max(0) + 30_000
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Fault: an old pod was not fenced while its successor waited for a volume.
+    #[test]
+    fn a_process_from_before_the_new_pod_is_the_old_one() {
+        let at = |second| Timestamp::from_second(second).expect("a time");
+        let verdicts = [5, 129, 131].map(|seconds| ran_before(seconds * 1000, at(100), at(200)));
+        assert_eq!(verdicts, [false, false, true]);
+    }
+}

@@ -71,15 +71,18 @@ pub fn check_unused(volumes: &[OldVolume], pod: &Pod) -> Result<(), String> {
     Err(format!("spec.bootstrap.volumes: pod {pod} uses the claim {claim}: scale the old ensemble to 0"))
 }
 
-/// The current epoch and the last zxid on a volume, or why they are not known yet.
-pub type Reading = Result<(u32, Zxid), String>;
+/// The current epoch and the last zxid on a volume, or why an agent cannot read them. None while it reads.
+pub type Reading = Result<Option<(u32, Zxid)>, String>;
 
-/// The volume whose member would win an election among all.
+/// The volume whose member would win an election among all. None until all are read.
 ///
 /// # Errors
-/// A volume was not read. It may have the newest data.
-pub fn newest<V>(read: Vec<(V, Reading)>) -> Result<V, String> {
+/// A volume cannot be read. It may have the newest data.
+pub fn newest<V>(read: Vec<(V, Reading)>) -> Result<Option<V>, String> {
     let ranked = read.into_iter().map(|(volume, reading)| Ok((reading?, volume)));
-    let newest = ranked.collect::<Result<Vec<_>, String>>()?.into_iter().max_by_key(|(rank, _)| *rank);
-    newest.map(|(_, volume)| volume).ok_or_else(|| "there is no old volume".to_owned())
+    let newest = ranked
+        .collect::<Result<Vec<_>, String>>()?
+        .into_iter()
+        .max_by_key(|(rank, _)| (rank.is_none(), *rank));
+    newest.map(|(rank, volume)| rank.map(|_| volume)).ok_or_else(|| "there is no old volume".to_owned())
 }

@@ -124,6 +124,13 @@ class Namespace:
         """Objects of a kind by name; `arguments` may select some."""
         return {item["metadata"]["name"]: item for item in json.loads(self.kubectl("get", kind, "-o", "json", *arguments))["items"]}
 
+    def delete_pods(self, *selection: str) -> None:
+        """The wait of kubectl can outlast pods that come back under their names."""
+        before = self.uids("pods")
+        deleted = self.kubectl("delete", "pod", *selection, "--wait=false", "-o", "name").split()
+        old = {before[name.removeprefix("pod/")] for name in deleted}
+        wait_until(lambda: old.isdisjoint(self.uids("pods").values()), 120, "the old pods are gone", pause_s=POLL_S)
+
     def uids(self, kind):
         return {name: item["metadata"]["uid"] for name, item in self.list(kind).items()}
 

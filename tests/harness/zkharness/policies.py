@@ -34,9 +34,14 @@ def enforced(namespace: Namespace) -> Iterator[None]:
         yield
 
 
-def connects(pod: dict, address: str, port: int) -> bool:
-    """Whether a connection from the network of this pod is accepted. The images need no tool for it."""
+def in_network(pod: dict, *command: str) -> str:
+    """Runs a program of the node in the network of this pod, so that the images need no tools."""
     container = pod["status"]["containerStatuses"][0]["containerID"].rpartition("/")[2]
+    script = f'nsenter -n -t "$(cat /run/containerd/*.task/k8s.io/{container}/init.pid)" "$0" "$@"'
+    return machine("exec", pod["spec"]["nodeName"], "sh", "-ec", script, *command)
+
+
+def connects(pod: dict, address: str, port: int) -> bool:
+    """Whether a connection from the network of this pod is accepted."""
     connect = f"import socket; s = socket.socket(); s.settimeout(3); print(s.connect_ex(({address!r}, {port})))"
-    script = f'nsenter -n -t "$(cat /run/containerd/*.task/k8s.io/{container}/init.pid)" python3 -c "$0"'
-    return machine("exec", pod["spec"]["nodeName"], "sh", "-ec", script, connect).strip() == "0"
+    return in_network(pod, "python3", "-c", connect).strip() == "0"

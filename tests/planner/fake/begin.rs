@@ -125,8 +125,10 @@ impl Fake {
         };
         let waits =
             |id| self.members.get(id).is_some_and(|m| m.state == State::Looking && m.store.no_history);
-        let read = self.origin.sources.iter().map(|zxid| (*zxid, Ok((1, Zxid(*zxid))))).collect();
-        let (Ok(zxid), Some(first)) = (old_volumes::newest(read), members.voters.first()) else { return };
+        let read = self.origin.sources.iter().map(|zxid| (*zxid, Ok(Some((1, Zxid(*zxid)))))).collect();
+        let (Ok(Some(zxid)), Some(first)) = (old_volumes::newest(read), members.voters.first()) else {
+            return;
+        };
         // The agent needs time to read.
         if members.voters.iter().all(waits) && self.now.as_second() % 10 == 0 {
             self.member(first.0).store = Store { until: Some(zxid), ..Store::default() };

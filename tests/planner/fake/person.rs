@@ -49,6 +49,15 @@ impl Fake {
                     ));
                 }
             }
+            ["zk", "resize", "zoo", ..] => {
+                let flag =
+                    |name| words.windows(2).find(|pair| pair[0] == name).map(|pair| pair[1].to_owned());
+                let [memory, storage, log_storage] = ["--memory", "--storage", "--log-storage"].map(flag);
+                let replicas = flag("--replicas").map(|count| count.parse().expect("a number"));
+                let patch =
+                    zk_crd::Sizes { memory, storage, log_storage, replicas }.patch(&self.ensemble.spec);
+                self.obey(&format!("kubectl patch zke zoo --type merge -p {patch}"));
+            }
             ["patch", "zke", "zoo", "--type", "merge", "-p", patch] => {
                 let mut resource = serde_json::json!(self.ensemble);
                 merge(&mut resource, serde_json::from_str(patch.trim_matches('\'')).expect("JSON"));

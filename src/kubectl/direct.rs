@@ -1,18 +1,18 @@
-//! `kubectl zk aside` and `discard`: list and delete the old data that members have set aside.
+//! `kubectl zk aside`, `discard` and `resync --direct`. They ask the members, and need no operator.
 
 use std::collections::BTreeMap;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use anyhow::{Context as _, ensure};
+use anyhow::{anyhow, ensure};
 use futures::future::join_all;
 use zk_plain::Plain;
 use zk_plan::{MemberFacts, POD_ADMIN_PORT, discard_command, set_aside};
-use zk_probe::Act;
+use zk_probe::{Act, ProbeError};
 
 use super::cli::Scope;
 use super::cluster::Cluster;
-use super::edits::{hint, member};
+use super::edits::{cancel, hint, member};
 use super::forward::{Forward, forward, token};
 
 const HOST: &str = "127.0.0.1";
@@ -67,14 +67,43 @@ pub(super) async fn discard(
     } else {
         Act::Discard { name: item.to_owned() }
     };
-    let answer = zk_probe::act(HOST, port, None, &token, &act).await;
-    let answer = answer
-        .with_context(|| format!("cannot discard {item}; {} lists what is left", hint(&ensemble, "aside")))?;
+    let answer = send(port, &token, &act)
+        .await
+        .map_err(|why| anyhow!("{pod}: {why}. {} lists its old data", hint(&ensemble, "aside")))?;
     match scope.output {
         Some(_) => println!("{answer}"),
         None => println!("{} has deleted {}", Plain(pod), Plain(item)),
     }
     Ok(())
+}
+
+/// Only the operator knows whether the quorum can spare a member that takes part, so this refuses such a member.
+pub(super) async fn resync(cluster: &Cluster, scope: &Scope, name: &str, word: &str) -> anyhow::Result<()> {
+    let ensemble = cluster.get(name).await?;
+    let (pod, token) = (&member(&ensemble, word)?.name, token(cluster, name).await?);
+    let (_forward, port, facts) = ask(cluster, scope, pod).await?;
+    ensure!(
+        facts.data_error.is_some(),
+        "{pod} can use its data: to resync it all the same, run this command without --direct"
+    );
+    let act = Act::Resync { reason: "a user asked for it".to_owned() };
+    send(port, &token, &act).await.map_err(|why| anyhow!("{pod}: {why}"))?;
+    // After its return, the operator would resync the member again, and that deletes the old files.
+    if ensemble
+        .annotation(zk_crd::RESYNC)
+        .is_some_and(|value| value.starts_with(&format!("{}@", facts.my_id)))
+    {
+        super::change(cluster, name, |ensemble| cancel(ensemble, zk_crd::RESYNC)).await?;
+    }
+    super::show(&ensemble, &format!("{pod} takes over the leader's data"), scope.output)
+}
+
+/// The error has the words of the member, without the address of the forward.
+async fn send(port: u16, token: &str, act: &Act) -> Result<serde_json::Value, String> {
+    zk_probe::act(HOST, port, None, token, act).await.map_err(|error| match error {
+        ProbeError::Status { detail, .. } => detail,
+        other => other.to_string(),
+    })
 }
 
 /// The facts of `pod`, and a local port that leads to it for as long as the forward is kept.
