@@ -143,7 +143,7 @@ def test_a_damaged_member_that_waits_for_a_person_pages(operator, namespace, sto
         volume.shell("truncate --size=10 snapshot.* log.*")
     story.reach("damage-under-manual", volume.pod)
     # Fault: a resync that could not go on ended the page.
-    pod, rule = zoo.pods()[volume.pod], ("OUTPUT", "--protocol=tcp", "--dport=2888", "--jump=DROP")
+    pod, rule = zoo.pods()[volume.pod], ("OUTPUT", "-p", "tcp", "--dport", "2888", "-j", "DROP")
     in_network(pod, "iptables", "--append", *rule)
     obey(zoo, "resync")
     story.reach("resync-hangs", volume.pod)
