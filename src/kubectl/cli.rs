@@ -184,7 +184,7 @@ pub(super) enum Command {
         /// The id of a member, or the name of its pod.
         member: String,
         /// Ask the member itself, for when the operator is down. Only for a member that knows that its data is damaged or wrong.
-        #[arg(long, conflicts_with = "wait")]
+        #[arg(long)]
         direct: bool,
         #[command(flatten)]
         wait: WaitArgs,
@@ -313,7 +313,8 @@ fn seconds(text: &str) -> Result<u32, String> {
 }
 
 fn size(text: &str) -> Result<String, &'static str> {
-    text.parse::<zk_crd::Quantity>().map(|_| text.to_owned())
+    let has_unit = text.parse::<zk_crd::Quantity>()?.bytes() >= 1 << 20;
+    has_unit.then(|| text.to_owned()).ok_or("that is less than 1Mi: add a unit, as in 512Mi or 4Gi")
 }
 
 fn minutes(text: &str) -> Result<u16, &'static str> {

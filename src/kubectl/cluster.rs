@@ -102,6 +102,23 @@ impl Cluster {
         }
     }
 
+    /// Returns the changed resource, and the change.
+    pub(super) async fn change(
+        &self,
+        name: &str,
+        edit: impl Fn(&ZkEnsemble) -> anyhow::Result<Edit>,
+    ) -> anyhow::Result<(ZkEnsemble, Edit)> {
+        // Another client may write at the same time. Each attempt starts from the present resource.
+        for _ in 0..5 {
+            let ensemble = self.get(name).await?;
+            let edit = edit(&ensemble).with_context(|| format!("nothing was asked of {name}"))?;
+            if let Some(changed) = self.annotate(&ensemble, &edit).await? {
+                return Ok((changed, edit));
+            }
+        }
+        anyhow::bail!("{name} is being changed by others all the time")
+    }
+
     pub(super) async fn patch(&self, name: &str, patch: &serde_json::Value) -> kube::Result<ZkEnsemble> {
         let params = PatchParams { field_manager: Some(MANAGER.to_owned()), ..PatchParams::default() };
         self.api::<ZkEnsemble>().patch(name, &params, &Patch::Merge(patch)).await

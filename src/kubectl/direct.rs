@@ -56,20 +56,20 @@ pub(super) async fn discard(
     let pod = &member(&ensemble, word)?.name;
     let token = token(cluster, name).await?;
     let (_forward, port, facts) = ask(cluster, scope, pod).await?;
+    let is_listed = set_aside(&facts).iter().any(|one| one.name == item);
     let is_old = facts.set_aside.is_none();
     ensure!(
-        !is_old || set_aside(&facts).iter().all(|kept| kept.name != item),
+        !is_old || !is_listed,
         "the server of {pod} is too old to discard a history: run `{}`",
         discard_command(&ensemble, pod, &facts, item)
     );
+    ensure!(is_old || is_listed, "{pod} has no {item}: {} lists its old data", hint(&ensemble, "aside"));
     let act = if is_old {
         Act::Purge { quarantine: Some(item.to_owned()) }
     } else {
         Act::Discard { name: item.to_owned() }
     };
-    let answer = send(port, &token, &act)
-        .await
-        .map_err(|why| anyhow!("{pod}: {why}. {} lists its old data", hint(&ensemble, "aside")))?;
+    let answer = send(port, &token, &act).await.map_err(|why| anyhow!("{pod}: {why}"))?;
     match scope.output {
         Some(_) => println!("{answer}"),
         None => println!("{} has deleted {}", Plain(pod), Plain(item)),
@@ -78,13 +78,19 @@ pub(super) async fn discard(
 }
 
 /// Only the operator knows whether the quorum can spare a member that takes part, so this refuses such a member.
-pub(super) async fn resync(cluster: &Cluster, scope: &Scope, name: &str, word: &str) -> anyhow::Result<()> {
+pub(super) async fn resync(
+    cluster: &Cluster,
+    scope: &Scope,
+    name: &str,
+    word: &str,
+    seconds: u32,
+) -> anyhow::Result<String> {
     let ensemble = cluster.get(name).await?;
     let (pod, token) = (&member(&ensemble, word)?.name, token(cluster, name).await?);
     let (_forward, port, facts) = ask(cluster, scope, pod).await?;
     ensure!(
         facts.data_error.is_some(),
-        "{pod} can use its data: to resync it all the same, run this command without --direct"
+        "{pod} reports no fault of its data, and a status that says otherwise is out of date. Without --direct, the operator resyncs it all the same"
     );
     let act = Act::Resync { reason: "a user asked for it".to_owned() };
     send(port, &token, &act).await.map_err(|why| anyhow!("{pod}: {why}"))?;
@@ -93,9 +99,20 @@ pub(super) async fn resync(cluster: &Cluster, scope: &Scope, name: &str, word: &
         .annotation(zk_crd::RESYNC)
         .is_some_and(|value| value.starts_with(&format!("{}@", facts.my_id)))
     {
-        super::change(cluster, name, |ensemble| cancel(ensemble, zk_crd::RESYNC)).await?;
+        cluster.change(name, |ensemble| cancel(ensemble, zk_crd::RESYNC)).await?;
     }
-    super::show(&ensemble, &format!("{pod} takes over the leader's data"), scope.output)
+    eprintln!("{} takes over the leader's data", Plain(pod));
+    for _ in 0..=seconds {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        let facts: MemberFacts = zk_probe::get(HOST, port, zk_probe::PATH, LIMIT).await?;
+        if facts.synced && !facts.resyncing() {
+            return Ok(format!("{pod} is in sync. The status shows that when the operator runs"));
+        }
+        if facts.problems().contains(&("ResyncFailed", true)) {
+            break;
+        }
+    }
+    Err(anyhow!("{pod} is not in sync yet: see `{} logs {pod}`", ensemble.in_namespace("kubectl")))
 }
 
 /// The error has the words of the member, without the address of the forward.

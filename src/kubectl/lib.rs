@@ -103,8 +103,9 @@ async fn on_cluster(scope: Scope, command: Command) -> anyhow::Result<ExitCode> 
             ask(&cluster, &name, output, |zk| edits::unfence(zk, &members)).await?
         }
         Command::Resize { name, sizes } => resize(&cluster, &name, sizes, output).await?,
-        Command::Resync { name, member, direct: true, .. } => {
-            direct::resync(&cluster, &scope, &name, &member).await?
+        Command::Resync { name, member, direct: true, wait } => {
+            let told = direct::resync(&cluster, &scope, &name, &member, wait.timeout).await?;
+            show(&cluster.get(&name).await?, &told, output)?
         }
         Command::Resync { name, member, wait, .. } => {
             follow(&cluster, &name, output, wait, |zk| edits::resync(zk, &member, now)).await?
@@ -158,9 +159,15 @@ async fn resize(
     output: Option<Output>,
 ) -> anyhow::Result<()> {
     let cli::SizeArgs { memory, storage, log_storage, replicas } = sizes;
-    let patch =
-        zk_crd::Sizes { memory, storage, log_storage, replicas }.patch(&cluster.get(name).await?.spec);
+    let old = cluster.get(name).await?;
+    if log_storage.is_some() && old.spec.storage.log.is_none() {
+        bail!("{name} has no volumes for its logs: use --storage");
+    }
+    let patch = zk_crd::Sizes { memory, storage, log_storage, replicas }.patch(&old.spec);
     let changed = cluster.patch(name, &patch).await.map_err(cluster::explained)?;
+    if changed.metadata.generation == old.metadata.generation {
+        return show(&changed, &format!("{name} has these sizes already"), output);
+    }
     let status = edits::hint(&changed, "status");
     show(
         &changed,
@@ -174,8 +181,7 @@ async fn resize(
 /// Has the agent replay each backup, and prints the results.
 async fn drill(cluster: &Cluster, scope: &Scope, name: Option<String>, seconds: u32) -> anyhow::Result<()> {
     let name = name.context("name an ensemble, or add --from DESTINATION")?;
-    let (_, edit) =
-        change(cluster, &name, |ensemble| backup::edit(ensemble, DRILL, Timestamp::now())).await?;
+    let (_, edit) = cluster.change(&name, |ensemble| backup::edit(ensemble, DRILL, Timestamp::now())).await?;
     eprintln!("{}", edit.told);
     match backup::wait(cluster, &name, DRILL, seconds).await? {
         Some(_) => {
@@ -211,7 +217,7 @@ async fn follow(
     if !wait.wait {
         return ask(cluster, name, output, edit).await;
     }
-    let (changed, edit) = change(cluster, name, edit).await?;
+    let (changed, edit) = cluster.change(name, edit).await?;
     eprintln!("{}", Plain(&edit.told));
     let ended = wait::until_ended(cluster, &changed, &edit, wait.timeout).await?;
     show(&ended, "done", output)
@@ -224,7 +230,7 @@ async fn ask(
     output: Option<Output>,
     edit: impl Fn(&ZkEnsemble) -> anyhow::Result<Edit>,
 ) -> anyhow::Result<()> {
-    let (changed, edit) = change(cluster, name, edit).await?;
+    let (changed, edit) = cluster.change(name, edit).await?;
     show(&changed, &edit.told, output)
 }
 
@@ -234,21 +240,4 @@ fn show(ensemble: &ZkEnsemble, told: &str, output: Option<Output>) -> anyhow::Re
         None => println!("{}", Plain(told)),
     }
     Ok(())
-}
-
-/// Returns the changed resource, and the change.
-async fn change(
-    cluster: &Cluster,
-    name: &str,
-    edit: impl Fn(&ZkEnsemble) -> anyhow::Result<Edit>,
-) -> anyhow::Result<(ZkEnsemble, Edit)> {
-    // Another client may write at the same time. Each attempt starts from the present resource.
-    for _ in 0..5 {
-        let ensemble = cluster.get(name).await?;
-        let edit = edit(&ensemble).with_context(|| format!("nothing was asked of {name}"))?;
-        if let Some(changed) = cluster.annotate(&ensemble, &edit).await? {
-            return Ok((changed, edit));
-        }
-    }
-    bail!("{name} is being changed by others all the time")
 }

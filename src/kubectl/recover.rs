@@ -4,7 +4,7 @@
 use std::fmt::Write as _;
 use std::io::{BufRead as _, Write as _};
 
-use anyhow::{Context as _, ensure};
+use anyhow::{Context as _, bail, ensure};
 use clap::Parser as _;
 use zk_crd::{ConditionType, MemberState, MemberStatus, RECOVER, Reason, ZkEnsemble, ZkEnsembleStatus};
 use zk_plain::Plain;
@@ -24,6 +24,18 @@ fn warning(ensemble: &ZkEnsemble, survivor: &str) -> anyhow::Result<String> {
     let name = Plain(&survivor.name);
     let mut text = format!("{} goes on from the data of {name}.\n\n", ensemble.name());
     let status = ensemble.status.clone().unwrap_or_default();
+    // The request would wait in vain, and would replace one that can succeed.
+    let with_data =
+        status.members.iter().filter(|other| other.voter && other.zxid.is_some() && survivor.zxid.is_none());
+    if let Some(newest) =
+        with_data.max_by_key(|other| other.zxid.as_ref().and_then(|text| text.parse::<Zxid>().ok()))
+    {
+        let (other, command) =
+            (Plain(&newest.name), format!("{} recover {}", ensemble.plugin(), ensemble.name()));
+        bail!(
+            "{name} shows no data, and {other} has some: wait until {name} answers, or run `{command} {other}`"
+        );
+    }
     for other in &status.members {
         // Writing to a String cannot fail.
         let _ = writeln!(text, "  {}", Plain(&format!("{}  {}", other.name, fate(&status, other))));
@@ -181,7 +193,7 @@ mod tests {
         let text = format!(
             "{{ apiVersion: zkensemble.dev/v1alpha1, kind: ZkEnsemble, metadata: {{ name: zoo }}, spec: {{}}, status: {{
                 conditions: [{{ type: Available, status: '{available}', reason: R, message: '', lastTransitionTime: 2026-01-01T00:00:00Z }}],
-                members: [{{ id: 1, name: zoo-0 }}, {{ id: 2, name: zoo-1, zxid: '0x300000007' }}] }} }}"
+                members: [{{ id: 1, name: zoo-0 }}, {{ id: 2, name: zoo-1, voter: true, zxid: '0x300000007' }}] }} }}"
         );
         zk_crd::strict::sample(&text).expect("an ensemble")
     }
@@ -203,6 +215,13 @@ mod tests {
         let error =
             confirm(&ensemble("True"), &args("zoo"), &Volumes::default()).expect_err("refused").to_string();
         assert!(error.contains("nothing to recover"), "{error}");
+    }
+
+    /// Fault: `recover zoo 1` for zoo-1 replaced the right request, and the outage went on.
+    #[test]
+    fn a_member_without_data_is_refused_with_the_right_command() {
+        let error = warning(&ensemble("False"), "1").expect_err("refused").to_string();
+        assert!(error.ends_with("recover zoo zoo-1`"), "{error}");
     }
 
     #[test]

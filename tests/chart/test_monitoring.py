@@ -52,14 +52,14 @@ def test_each_alert_fires_when_it_should_and_not_before(tmp_path, takes_hours):
     promtool("check", "rules", FILES / "alerts.yaml")
     cases = yaml.safe_load((HERE / "alerts.test.yaml").read_text())
     hours = re.compile(r"\d+h|\d{3}m|[6-9]\dm")
-    cases["tests"] = [test for test in cases["tests"] if any(hours.fullmatch(step["eval_time"]) for step in test["alert_rule_test"]) == takes_hours]
+    cases["tests"] = [test for test in cases["tests"] if any(hours.fullmatch(step["eval_time"]) for step in test.get("alert_rule_test", [])) == takes_hours]
     assert cases["tests"]
     (tmp_path / "cases.yaml").write_text(yaml.safe_dump(cases | {"rule_files": [str(FILES / "alerts.yaml")]}))
     promtool("test", "rules", tmp_path / "cases.yaml")
 
 
 def test_each_alert_is_seen_firing_and_silent():
-    cases = [case for test in yaml.safe_load((HERE / "alerts.test.yaml").read_text())["tests"] for case in test["alert_rule_test"]]
+    cases = [case for test in yaml.safe_load((HERE / "alerts.test.yaml").read_text())["tests"] for case in test.get("alert_rule_test", [])]
     for fires in (True, False):
         seen = {case["alertname"] for case in cases if bool(case.get("exp_alerts")) == fires}
         assert seen == {rule["alert"] for rule in RULES}, f"firing: {fires}"

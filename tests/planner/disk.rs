@@ -123,7 +123,7 @@ fn the_command_for_a_full_volume_of_logs_grows_that_one() {
     fake.member(2).lie = Some(nearly_full);
     fake.pass();
     let command = fake.next_command().expect("a command");
-    assert!(command.ends_with(r#"'{"spec":{"storage":{"log":{"size":"2Gi"}}}}'"#), "{command}");
+    assert!(command.ends_with("resize zoo --log-storage 2Gi"), "{command}");
 }
 
 /// Fault: the restart waited for the member itself to join.

@@ -251,7 +251,9 @@ pub(crate) fn advice(scene: &Scene<'_>) -> Option<String> {
         None if lost.len() < scene.view.membership.voters.len() => {
             "bring back the other voters, which may still have theirs".to_owned()
         }
-        None => format!("restore a backup into a new ensemble: see `{zk} backups {name}`"),
+        None => {
+            format!("if it is gone for good, restore a backup into a new ensemble: see `{zk} backups {name}`")
+        }
     };
     Some(format!("the data of {} is not available: {way}", scene.pods(lost)))
 }

@@ -49,7 +49,9 @@ impl TooSmall {
         let request = resources.requests.as_ref().and_then(|all| bytes(&all.get("memory")?.0));
         let doubled =
             memory.data_bytes.saturating_mul(2).saturating_add(128 << 20).checked_next_power_of_two();
-        Some(Self { member, message, enough: doubled.max(request).max(meant)? })
+        // The present limit restarts no member. Without one, a member reports the odd size of its node.
+        let present = Some(memory.limit_bytes).filter(|limit| limit % (16 << 20) == 0 && meant.is_none());
+        Some(Self { member, message, enough: present.or(doubled).max(request).max(meant)? })
     }
 }
 

@@ -9,11 +9,11 @@ use crate::observation::observed::Node;
 /// With fewer zones, one of them always has a majority.
 const ZONES_MIN: usize = 3;
 
-/// None for a single voter, and while no voter has a node.
+/// None for a single voter, and while no voter has a node. A lost member cannot move, so it does not count.
 pub(super) fn verdict(scene: &Scene<'_>) -> Option<Verdict> {
     let (view, name, room) = (scene.view, scene.ensemble.name(), scene.observed.room);
     let zk = scene.ensemble.plugin();
-    let voters = view.seats.iter().filter(|seat| seat.voter);
+    let voters = view.seats.iter().filter(|seat| seat.voter && seat.loss.is_none());
     let placed: Vec<(_, &Node)> = voters.filter_map(|seat| Some((seat.id, seat.node()?))).collect();
     // With an even number, a resync or a change of size is under way. The advice must hold for the odd number above it.
     let spared = view.membership.voters.len() / 2;
