@@ -74,6 +74,8 @@ spec:
     audit.enable: "true"
     # For the hard limits in spec.quota of a ZkNode.
     enforceQuota: "true"
+    # An application can use only the path of its ZkNode.
+    enforceChroots: "true"
     # The limit is for each address.
     maxClientCnxns: "200"
     4lw.commands.whitelist: srvr, mntr, ruok

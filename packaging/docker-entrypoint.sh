@@ -46,7 +46,7 @@ CONFLUENT=(
   MIN_SESSION_TIMEOUT:minSessionTimeout MAX_SESSION_TIMEOUT:maxSessionTimeout
   PRE_ALLOC_SIZE:preAllocSize SNAP_COUNT:snapCount FORCE_SYNC:forceSync FSYNC_WARNING_THRESHOLDMS:fsync.warningthresholdms
   AUTOPURGE_SNAP_RETAIN_COUNT:autopurge.snapRetainCount AUTOPURGE_PURGE_INTERVAL:autopurge.purgeInterval
-  SKIP_ACL:skipACL AUTH_PROVIDER_X509:authProvider.x509 AUTH_PROVIDER_SASL:authProvider.sasl
+  SKIP_ACL:skipACL
   X509_AUTHENTICATION_PROVIDER_SUPER_USER:X509AuthenticationProvider.superUser SSL_AUTH_PROVIDER:ssl.authProvider SSL_QUORUM:sslQuorum
   ADMIN_ENABLE_SERVER:admin.enableServer ADMIN_SERVER_ADDRESS:admin.serverAddress ADMIN_SERVER_PORT:admin.serverPort
   ADMIN_IDLE_TIMEOUT:admin.idleTimeout ADMIN_COMMAND_URL:admin.commandURL
@@ -59,8 +59,9 @@ for row in CLIENT_AUTH:clientAuth ENABLED_PROTOCOLS:enabledProtocols CIPHER_SUIT
   CONFLUENT+=("SSL_${row/:/:ssl.}" "SSL_QUORUM_${row/:/:ssl.quorum.}")
 done
 CONFLUENT=("${CONFLUENT[@]/#/ZOOKEEPER_}")
-# A JVM, or Confluent's start script, takes flags from these.
-FLAGS=(JAVA_TOOL_OPTIONS JDK_JAVA_OPTIONS KAFKA_{HEAP,JVM_PERFORMANCE,JMX,LOG4J}_OPTS KAFKA_OPTS EXTRA_ARGS _JAVA_OPTIONS)
+for name in "${!ZOOKEEPER_AUTH_PROVIDER_@}"; do row=${name##*_PROVIDER_}; CONFLUENT+=("$name:authProvider.${row,,}"); done
+# Confluent's start script takes flags from these.
+FLAGS=(KAFKA_{HEAP,JVM_PERFORMANCE,JMX,LOG4J}_OPTS KAFKA_OPTS EXTRA_ARGS)
 
 config=$ZOO_CONF_DIR/zoo.cfg
 checksum=$ZOO_CONF_DIR/.zoo.cfg.sha256
@@ -152,7 +153,7 @@ has_data() { [[ -n $(ls -A "$1/version-2" 2>/dev/null) || (-d $1/version-2 && ! 
 has_files() { [[ -n $(find "$1/version-2/" -name "$2.*" "${@:3}" 2>/dev/null) ]]; }
 is_mount() { grep -qs "^\([^ ]* \)\{4\}$1 " /proc/self/mountinfo; }
 is_on_volume() { [[ -n $1 ]] && { is_mount "$1" || is_on_volume "${1%/*}"; }; }
-lists_members() { [[ -n $ZOO_SERVERS ]] || is_given ZOOKEEPER_SERVERS; }
+lists_members() { [[ -n $ZOO_SERVERS ]] || { is_given ZOOKEEPER_SERVERS && [[ $ZOOKEEPER_SERVERS != server.*=* ]]; }; }
 
 # Many deployment files keep variables of an image that they used earlier. So members, start script, id and data decide before the other variables.
 # `sign` is what decided for the official image.
@@ -471,7 +472,7 @@ take_flags() {
   warn | error | fatal | off) export RUST_LOG=${RUST_LOG:-warn} ;;
   esac
   [[ -z $KAFKA_JMX_PORT$JMX_PORT ]] || say "KAFKA_JMX_PORT and JMX_PORT have no effect: there is no JVM; docs/metrics.md names the replacements"
-  [[ $image == official ]] && flags=$KAFKA_OPTS || flags="$SERVER_JVMFLAGS $JVMFLAGS"
+  [[ $image == official ]] && flags=$KAFKA_OPTS || flags="$JAVA_TOOL_OPTIONS $JDK_JAVA_OPTIONS $_JAVA_OPTIONS $SERVER_JVMFLAGS $JVMFLAGS"
   [[ ! $flags =~ -Djava\.security\.krb5\.conf=([^[:space:]]+) ]] || export KRB5_CONFIG=${KRB5_CONFIG:-${BASH_REMATCH[1]}}
 }
 
@@ -484,27 +485,24 @@ check_flag() {
     case $name in "$LOGIN_KEY") switches=("$name") ;; ssl.quorum.*) switches=(sslQuorum) ;; esac
     [[ $(setting "$name") != "$value" ]] || ! any_on "${switches[@]}" || fail "$1: user $EUID cannot read the file $value: mount it, or remove $key"
   fi
-  [[ $image != official || $1 == KAFKA_OPTS ]] || return 0
-  if [[ $key =~ ^-D(zookeeper\.)?requireClientAuthScheme$ ]]; then
-    any_on sessionRequireClientSASLAuth enforce.auth.enabled ||
-      fail "$1: $key has no effect, also in Java: remove it, or require a login with $LOGIN_FLAGS"
-  elif [[ $key =~ ^-D$PROTECTIVE_KEY && $(setting "${key#-D}") != "$value" ]]; then
-    fail "$1: $key has no effect, also in Java: remove it, or write -Dzookeeper.${key#-D}"
-  fi
+  [[ ! $key =~ ^-D(zookeeper\.)?requireClientAuthScheme$ ]] || any_on sessionRequireClientSASLAuth enforce.auth.enabled ||
+    say "$1: $key has no effect, also in Java: remove it, or require a login with $LOGIN_FLAGS"
 }
 
 # Stops unless one of the keys after $2 is on. The variable $1 asks for it, unless the user has turned the switch $2 off.
+# If the variable has had its effect, its own image would protect no more, so that is only a warning.
 require() {
-  local remedy=$ignored
+  local remedy=$ignored report=fail
   { [[ -n $2 && -n ${!2} ]] && is_off "${!2}"; } || any_on "${@:3}" && return
-  [[ $(image_of "$1") != "$followed" || -z $2 || -n ${!2} ]] || remedy="; $2 is the switch"
-  fail "$1 asks for protection, but $3 is not set in $config or a flag: set it, or remove the variable$remedy"
+  [[ $(image_of "$1") != "$followed" ]] || report=say
+  [[ $report == fail || -z $2 || -n ${!2} ]] || remedy="; $2 is the switch"
+  "$report" "$1 asks for protection, but $3 is not set in $config or a flag: set it, or remove the variable$remedy"
 }
 
 check_protection() {
   local name key word remedy="set JVMFLAGS=\"-D$LOGIN_KEY=FILE $LOGIN_FLAGS\""
   [[ $followed != bitnami ]] || remedy="set ZOO_ENABLE_AUTH=yes"
-  for name in "${FLAGS[@]}" SERVER_JVMFLAGS JVMFLAGS; do
+  for name in "${FLAGS[@]}" SERVER_JVMFLAGS JVMFLAGS JAVA_TOOL_OPTIONS JDK_JAVA_OPTIONS _JAVA_OPTIONS; do
     for word in ${!name}; do check_flag "$name" "$word"; done
   done
   for name in ALLOW_ANONYMOUS_LOGIN ALLOW_EMPTY_PASSWORD; do
@@ -513,7 +511,7 @@ check_protection() {
   done
   for name in "${given[@]}"; do
     ! is_off "${!name}" || continue
-    [[ -n $(image_of "$name") ]] || { [[ $image == official || ! $name =~ $PROTECTIVE_NAME ]] && continue; } ||
+    [[ -n $(image_of "$name") ]] || { [[ $image == official || $name == ZOOKEEPER_* || ! $name =~ $PROTECTIVE_NAME ]] && continue; } ||
       fail "$name asks for protection, but this image does not know it: remove it, and set the key with JVMFLAGS=-Dzookeeper.KEY=VALUE"
     case $name in
     ZOO_ENABLE_AUTH | ZOO_SERVER_USERS | ZOO_SERVER_PASSWORDS) require "$name" ZOO_ENABLE_AUTH $LOGIN_KEY ;;

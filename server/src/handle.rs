@@ -10,7 +10,7 @@ use zk_core::Input;
 use zk_core::acts::{Act, Done, Refusal};
 use zk_core::facts::{Facts, SessionExpiries};
 use zk_core::input::{ConnId, LinkEvent, LinkId};
-use zk_core::intake::Lane;
+use zk_core::intake::{Lane, Weight};
 use zk_core::time::Instant;
 
 use super::mailbox::Mailbox;
@@ -56,6 +56,17 @@ pub enum Message {
 }
 
 impl Message {
+    pub(crate) fn weight(&self) -> Option<Weight> {
+        match self {
+            Self::Input(input) => Weight::of(input),
+            Self::Requests { inputs, .. } => {
+                inputs.iter().filter_map(Weight::of).reduce(|sum, one| Weight(sum.0, sum.1 + one.1))
+            }
+            Self::Link { event, .. } => Weight::of_link(event),
+            _ => None,
+        }
+    }
+
     /// The lane that the message waits in, and how many client commands it holds.
     pub(crate) fn lane(&self) -> (Lane, usize) {
         match self {

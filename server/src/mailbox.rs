@@ -34,3 +34,9 @@ impl Mailbox {
         self.notify.notified().await;
     }
 }
+
+impl std::task::Wake for Mailbox {
+    fn wake(self: Arc<Self>) {
+        self.notify.notify_one();
+    }
+}

@@ -100,6 +100,8 @@ tests:
     input_series:
       - series: 'last_unconfirmed_timestamp_seconds{instance="zk1:8080"}'
         values: '0 0 120x10'
+      - series: 'synced_non_voting_followers'
+        values: '0x100'
       - series: 'synced_followers'
         values: '2 1x4 2 1x5'
       - series: 'quorum_size'

@@ -22,7 +22,7 @@ from zkharness.proxy import Proxy
 from zkharness.servers import OURS, Ensemble, Member, wait_until
 
 SETTINGS: dict[str, dict[str, object]] = {
-    "login": {"enforce.auth.enabled": "true", "enforce.auth.schemes": "chroot"},
+    "login": {"enforce.auth.enabled": "true", "enforce.auth.schemes": "chroot", "enforceChroots": "true"},
     "quota": {"enforceQuota": "true"},
     "local sessions": {"localSessionsEnabled": "true"},
     "read-only mode": {"readonlymode.enabled": "true"},

@@ -227,6 +227,8 @@ def test_a_client_that_leaves_a_frozen_member_gets_another_one(make_ensemble, tm
         time.sleep(1.5)
         for connection in connections:
             connection.close()
+        # Clients pause before they connect again. Without that, the proxy may see a new connection before the end of the old one.
+        time.sleep(0.5)
         assert any(f"sid={connection.session:#x}" in sessions for connection in connections)
         for old in connections:
             with contextlib.closing(wire.Connection(proxy.port, session=old.session, password=old.password, **options)) as new:

@@ -124,7 +124,7 @@ def test_confluents_variables_form_an_ensemble_with_logins_and_tls(engine, secre
     stores = {"KEYSTORE_LOCATION": "/secrets/zoo.jks", "KEYSTORE_PASSWORD": PASSWORD, "TRUSTSTORE_LOCATION": "/secrets/trust.p12", "TRUSTSTORE_PASSWORD": PASSWORD}
     variables = {f"ZOOKEEPER_SSL_{side}{name}": value for side in ("", "QUORUM_") for name, value in stores.items()} | {
         "ZOOKEEPER_SECURE_CLIENT_PORT": "2182", "ZOOKEEPER_SSL_QUORUM": "true", "ZOOKEEPER_TICK_TIME": "1500", "ZOOKEEPER_SERVER_ID": "name-of-the-pod",
-        "ZOOKEEPER_AUTH_PROVIDER_SASL": PROVIDER,
+        "ZOOKEEPER_AUTH_PROVIDER_1": PROVIDER,
         "KAFKA_OPTS": "-Djava.security.auth.login.config=/secrets/server.jaas -Dzookeeper.sessionRequireClientSASLAuth=true",
     }
     members = []
@@ -275,8 +275,8 @@ def test_a_command_of_the_user_gets_a_configuration_unless_it_lacks_protection(e
         one = Container(engine, ZOOKEEPER_TICK_TIME="2000", **options)
         one.until(cli("ls /"))
         kill(one)
-    refused = Container(engine, ZOOKEEPER_SASL_ENABLED="true", **own)
-    assert refused.process.wait(60) != 0 and "ZOOKEEPER_SASL_ENABLED asks for protection" in refused.log.read_text()
+    refused = Container(engine, ALLOW_ANONYMOUS_LOGIN="no", **own)
+    assert refused.process.wait(60) != 0 and "ALLOW_ANONYMOUS_LOGIN" in refused.log.read_text()
 
 
 def test_an_empty_volume_that_the_server_does_not_use_is_named(engine):
@@ -328,10 +328,8 @@ REFUSED = [
     {"ALLOW_ANONYMOUS_LOGIN": "no"},
     {"ZOO_ENABLE_AUTH": "yes"},
     {"ZOO_ENABLE_AUTH": "enabled"},
-    {"ZOO_SERVER_USERS": "alice"},
     {"ZOO_ENABLE_QUORUM_AUTH": "yes"},
     {"ZOO_TLS_CLIENT_ENABLE": "true"},
-    {"ZOO_TLS_QUORUM_KEYSTORE_FILE": "/etc/passwd"},
     {"ZOO_ENABLE_AUTH_FILE": "/absent"},
     {"ZOO_MY_ID": "1", "ZOO_ENABLE_AUTH": "yes"},
     LOGIN | {"ZOO_SERVER_PASSWORDS": "one two"},
@@ -343,15 +341,9 @@ REFUSED = [
     {"ZOOKEEPER_SERVERS": ";".join(MEMBERS)},
     {"ZOOKEEPER_SERVER_ID": "1", "ZOOKEEPER_SERVERS": f"{MEMBERS[0]}\nskipACL=yes"},
     {"ZOOKEEPER_SNAP_COUNT": "9\rskipACL=yes"},
-    {"ZOOKEEPER_SSL_KEYSTORE_LOCATION": "/etc/passwd"},
     {"ZOOKEEPER_SSL_CONTEXT_SUPPLIER_CLASS": "com.example.Supplier"},
-    {"ZOOKEEPER_AUTH_PROVIDER_SASL": PROVIDER},
-    {"ZOOKEEPER_CLIENT_PORT": "2181", "ZOOKEEPER_REQUIRE_CLIENT_AUTH_SCHEME": "sasl"},
-    {"KAFKA_OPTS": "-DrequireClientAuthScheme=sasl"},
     {"ZOO_MY_ID": "1", "KAFKA_OPTS": "-Djava.security.auth.login.config=/absent"},
     {"ZOO_CFG_EXTRA": "secureClientPort=2281", "JAVA_TOOL_OPTIONS": "-Dzookeeper.ssl.keyStore.location=/absent"},
-    {"ZOO_CFG_requireClientAuthScheme": "sasl"},
-    {"KAFKA_OPTS": "-Dquorum.auth.enableSasl=true"},
 ]
 
 
@@ -359,3 +351,26 @@ REFUSED = [
 def test_a_variable_that_cannot_be_followed_stops_the_start_with_its_name(engine):
     for variables in REFUSED:
         assert list(variables)[-1] in refusal(Container(engine, **variables)), variables
+
+
+# The Java server of these images starts with them, and protects nothing either.
+WARNED = [
+    {"ZOO_SERVER_USERS": "alice"},
+    {"ZOO_TLS_QUORUM_KEYSTORE_FILE": "/etc/passwd"},
+    {"ZOOKEEPER_SSL_KEYSTORE_LOCATION": "/etc/passwd"},
+    {"ZOOKEEPER_AUTH_PROVIDER_SASL": PROVIDER},
+    {"ZOOKEEPER_CLIENT_PORT": "2181", "ZOOKEEPER_REQUIRE_CLIENT_AUTH_SCHEME": "sasl"},
+    {"KAFKA_OPTS": "-DrequireClientAuthScheme=sasl"},
+    {"ZOO_CFG_requireClientAuthScheme": "sasl"},
+    {"KAFKA_OPTS": "-Dquorum.auth.enableSasl=true"},
+    {"ZOO_MY_ID": "1", "ZOOKEEPER_SERVERS": f"server.1={MEMBERS[0]}"},
+]
+
+
+@pytest.mark.full
+def test_a_variable_without_effect_in_java_is_named_and_the_server_starts(engine):
+    for variables in WARNED:
+        one = Container(engine, **variables)
+        one.until("echo srvr | nc localhost 2181 | grep Mode")
+        one.stop()
+        assert list(variables)[-1] in one.log.read_text(), variables

@@ -70,7 +70,8 @@ def test_a_required_login_takes_only_the_present_passwords_of_chroots(stage: Cal
     old = logged_in(member, "old")
     assert [exists(one) for one in (old, logged_in(member, "new"), logged_in(member, "any"), wire.Connection(member.port))] == [0, 0, LOGIN_REQUIRED, LOGIN_REQUIRED]
     ensure(scene, "/app", "new", previous_password_seconds=0)
-    wait_until(lambda: exists(old) == LOGIN_REQUIRED, 10, "the connection of the expired password ends")
+    wait_until(lambda: f"sid={old.session:#x}" not in member.word("cons"), 10, "the connection of the expired password ends")
+    assert exists(logged_in(member, "old")) == LOGIN_REQUIRED
     assert exists(logged_in(member, "new")) == 0
 
 

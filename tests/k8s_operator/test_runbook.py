@@ -193,7 +193,7 @@ def no_majority_agrees(site):
         with client(zoo.address()) as zk:
             assert not zk.exists("/dropped")
         page.expect("Runbook", "zk status", "degraded")
-        page.expect("Alerts about data", "zk discard", "cannot discard", POD=wrong, ITEM="version-2", code=1)
+        page.expect("Alerts about data", "zk discard", "has no version-2", POD=wrong, ITEM="version-2", code=1)
         for pod, items in json.loads(zoo.namespace.zk("aside", zoo.name, "-o", "json")).items():
             for item in items:
                 page.expect("Alerts about data", "zk discard", "has deleted", POD=pod, ITEM=item["name"])

@@ -51,7 +51,7 @@ fn server_says(ensemble: &ZkEnsemble, step: Level, directory: &Path) -> (Vec<Str
     std::fs::write(&file, zoo_cfg(ensemble, Stage::tls(step), &membership, &layout, MemberId(1)))
         .expect("zoo.cfg");
     let lines = |list: &[zk_server::config::Diagnostic]| list.iter().map(ToString::to_string).collect();
-    match load(&Sources { file: Some(file), ..Sources::default() }) {
+    match load(&Sources { file: Some(file), namespace: Some("prod".to_owned()), ..Sources::default() }) {
         Ok(loaded) => (Vec::new(), lines(&loaded.warnings)),
         Err(errors) => (lines(&errors), Vec::new()),
     }
@@ -73,15 +73,16 @@ fn check(config: &[(&str, &str)], valid: bool, rules: &Rules, directory: &Path) 
     }
 }
 
-/// The setting that `key` depends on.
-fn companion(key: &str) -> Option<(&'static str, &'static str)> {
+/// The settings that `key` depends on.
+fn companions(key: &str) -> &'static [(&'static str, &'static str)] {
     match key {
-        "maxSessionTimeout" => Some(("minSessionTimeout", "1")),
-        "minSessionTimeout" => Some(("maxSessionTimeout", "999999999")),
-        "enforce.auth.enabled" => Some(("enforce.auth.schemes", "digest")),
-        "throttled_op_wait_time" => Some(("request_throttle_max_requests", "1")),
-        "ssl.clientHostnameVerification" => Some(("ssl.hostnameVerification", "true")),
-        _ => None,
+        "maxSessionTimeout" => &[("minSessionTimeout", "1")],
+        "minSessionTimeout" => &[("maxSessionTimeout", "999999999")],
+        "enforce.auth.enabled" => &[("enforce.auth.schemes", "digest")],
+        "enforceChroots" => &[("enforce.auth.enabled", "true"), ("enforce.auth.schemes", "chroot")],
+        "throttled_op_wait_time" => &[("request_throttle_max_requests", "1")],
+        "ssl.clientHostnameVerification" => &[("ssl.hostnameVerification", "true")],
+        _ => &[],
     }
 }
 
@@ -143,8 +144,10 @@ fn every_key_is_accepted_at_its_bounds_and_refused_beyond_by_all_that_check_it()
     let rules = Rules::new();
     for key in config_keys() {
         for (value, valid) in cases(key.kind) {
-            let config: Vec<(&str, &str)> =
-                [(key.name, value.as_str())].into_iter().chain(companion(key.name)).collect();
+            let config: Vec<(&str, &str)> = [(key.name, value.as_str())]
+                .into_iter()
+                .chain(companions(key.name).iter().copied())
+                .collect();
             check(&config, valid, &rules, directory.path());
         }
     }

@@ -55,7 +55,7 @@ groups:
 
       # When a leader last had all voters.
       - record: zkensemble:whole_timestamp_seconds
-        expr: max by (namespace, ensemble) (timestamp(synced_followers) and synced_followers + 1 >= quorum_size)
+        expr: max by (namespace, ensemble) (timestamp(synced_followers) and synced_followers - synced_non_voting_followers + 1 >= quorum_size)
 
       - alert: QuorumLost
         expr: |

@@ -16,6 +16,8 @@ pub use crate::zab::resync_state::{Resync, ResyncPhase};
 pub struct LearnerFacts {
     pub sid: ServerId,
     pub voter: bool,
+    /// It has connected as a follower. One that the configuration lacks has no vote.
+    pub follower: bool,
     /// Has acknowledged NEWLEADER and was sent UPTODATE.
     pub synced: bool,
     /// Last proposal it acknowledged (voters) or was sent (observers).

@@ -4,9 +4,11 @@
 //! wait stay with the adapter, and finally in the sockets. Inputs that complete work (reports of the disk,
 //! acknowledgements, votes) are always accepted.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
+use bytes::Buf as _;
 use zk_jute::quorum::{PacketType, QuorumPacket};
+use zk_jute::{OpCode, SessionId};
 
 use crate::input::Input;
 use crate::input::{ClientCommand, LinkEvent};
@@ -76,6 +78,42 @@ impl Lane {
     }
 }
 
+/// A session may pass others while its waiting requests weigh at most this. A request weighs its bytes and `WEIGHT_LEAST`.
+const SHARE: usize = 72 << 10;
+const WEIGHT_LEAST: usize = 8 << 10;
+
+/// The session of an input in the lane of requests, and its weight for [`Lanes::let_light_sessions_pass`].
+#[derive(Clone, Copy, Debug)]
+pub struct Weight(pub SessionId, pub usize);
+
+impl Weight {
+    pub fn of(input: &Input) -> Option<Self> {
+        match input {
+            Input::Client { command: ClientCommand::Request(it), .. } => {
+                Some(Self::of_request(it.session, it.op, it.body.len()))
+            }
+            Input::Client { command: ClientCommand::Reattach { session, .. }, .. } => {
+                Some(Self(*session, SHARE + 1))
+            }
+            Input::Link { event, .. } => Self::of_link(event),
+            _ => None,
+        }
+    }
+
+    pub fn of_link(event: &LinkEvent) -> Option<Self> {
+        let LinkEvent::Packet(QuorumPacket { data: Some(data), .. }) = event else { return None };
+        let session = SessionId((&data[..]).try_get_i64().ok()?);
+        // A resumption ends before the operation of a request would begin. It must keep its place.
+        let op = data.get(REVALIDATE_QUESTION..)?.try_get_i32();
+        Some(op.map_or(Self(session, SHARE + 1), |op| Self::of_request(session, op, data.len())))
+    }
+
+    /// A learner matches the answers to its syncs only by their order.
+    const fn of_request(session: SessionId, op: i32, bytes: usize) -> Self {
+        Self(session, if op == OpCode::Sync as i32 { SHARE + 1 } else { WEIGHT_LEAST + bytes })
+    }
+}
+
 /// How many events of links are accepted for each command of a client while both wait: each write causes
 /// acknowledgements.
 const LINKS_PER_REQUEST: usize = 2;
@@ -87,7 +125,7 @@ const FIRST_ROUNDS: u8 = 2;
 /// The events of links that may follow that input, if they wait. Otherwise PINGs would queue up behind the pieces.
 const LINKS_BETWEEN_ROUNDS: usize = 16;
 
-/// The inputs that wait for a peer. Each lane keeps its order. The sources bound them: a connection may have only so
+/// The inputs that wait for a peer. Each lane keeps its order, that of requests for each session. The sources bound them: a connection may have only so
 /// much outstanding, and a link has a budget.
 #[derive(Debug)]
 pub struct Lanes<T> {
@@ -95,6 +133,8 @@ pub struct Lanes<T> {
     links: VecDeque<T>,
     /// Each with the number of commands in it.
     requests: VecDeque<(usize, T)>,
+    /// Requests that are taken before any pass again: those that have passed, and one more. So a heavy session goes on too.
+    passing: usize,
     /// How many events of links go before the next command.
     links_owed: usize,
     /// The inputs that are left of the present round of the first lane, and the rounds since another lane had its turn.
@@ -110,6 +150,7 @@ impl<T> Default for Lanes<T> {
             first: VecDeque::new(),
             links: VecDeque::new(),
             requests: VecDeque::new(),
+            passing: 0,
             links_owed: 0,
             round_left: 0,
             rounds: 0,
@@ -131,6 +172,24 @@ impl<T> Lanes<T> {
     /// Puts back the `commands` of a client that the adapter has taken last and not handed to the peer.
     pub fn put_back(&mut self, commands: usize, item: T) {
         self.requests.push_front((commands, item));
+    }
+
+    /// Moves the requests of the sessions with few and small ones to the front. Otherwise one write would wait for all pipelines.
+    pub fn let_light_sessions_pass(&mut self, weigh: impl Fn(&T) -> Option<Weight>) {
+        if self.passing > 0 || self.requests.len() < 2 {
+            return;
+        }
+        let mut sums = BTreeMap::new();
+        for Weight(session, weight) in self.requests.iter().filter_map(|(_, item)| weigh(item)) {
+            *sums.entry(session).or_insert(0) += weight;
+        }
+        let is_light =
+            |(_, item): &(usize, T)| weigh(item).is_some_and(|Weight(session, _)| sums[&session] <= SHARE);
+        if sums.values().any(|sum| *sum <= SHARE) {
+            let (light, heavy): (Vec<_>, Vec<_>) = self.requests.drain(..).partition(is_light);
+            self.passing = light.len() + 1;
+            self.requests.extend(light.into_iter().chain(heavy));
+        }
     }
 
     /// True if [`Self::pop`] would return an input.
@@ -175,6 +234,7 @@ impl<T> Lanes<T> {
             return Some(item);
         }
         let (commands, item) = self.requests.pop_front_if(|_| requests)?;
+        self.passing = self.passing.saturating_sub(1);
         self.links_owed = (commands * LINKS_PER_REQUEST).max(self.links.len().min(LINKS_A_TURN));
         Some(item)
     }
@@ -182,7 +242,7 @@ impl<T> Lanes<T> {
 
 #[cfg(test)]
 mod tests {
-    use zk_jute::{SessionId, Zxid};
+    use zk_jute::Zxid;
 
     use super::*;
     use crate::session::{encode_revalidate, encode_revalidate_reply};
@@ -206,6 +266,26 @@ mod tests {
 
     fn all(mut lanes: Lanes<&'static str>, accepted: AcceptedInputs) -> Vec<&'static str> {
         std::iter::from_fn(|| lanes.pop(accepted)).collect()
+    }
+
+    /// Fault: one write waited for seconds behind the pipelines of other sessions.
+    #[test]
+    fn a_light_session_passes_in_its_own_order_and_a_heavy_one_goes_on() {
+        let weigh = |name: &&str| {
+            Some(if name.starts_with("heavy") {
+                Weight(SessionId(1), SHARE + 1)
+            } else {
+                Weight(SessionId(2), 1)
+            })
+        };
+        let (mut lanes, mut taken) = (Lanes::default(), Vec::new());
+        ["heavy 1", "heavy 2", "a"].into_iter().for_each(|name| lanes.push(Lane::Requests, 1, name));
+        for name in ["b", "c", "d", "e"] {
+            lanes.push(Lane::Requests, 1, name);
+            lanes.let_light_sessions_pass(weigh);
+            taken.extend(lanes.pop(ALL));
+        }
+        assert_eq!([taken, all(lanes, ALL)].concat(), ["a", "b", "heavy 1", "c", "d", "e", "heavy 2"]);
     }
 
     #[test]

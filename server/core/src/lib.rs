@@ -23,6 +23,7 @@ pub mod mutants;
 pub mod peer;
 pub mod pipeline;
 mod plausible;
+pub mod pool;
 pub mod proxy;
 pub mod replay;
 mod role;

@@ -188,8 +188,6 @@ pub const ALL: &[(&str, &str)] = &[
     ),
     ("lone_leader_waits", "an elected member waits initLimit for voters that have chosen another leader"),
     ("new_voters_unknown", "an old voter cannot vote for the new voter that has the last writes"),
-    ("close_in_one_step", "a leader deletes all ephemeral nodes of a large session in one step"),
-    ("pieces_beside_older_voters", "a session ends in pieces although the next leader may not go on with it"),
     ("partial_packet_is_silence", "a follower takes a large packet on a narrow link for silence"),
     ("leases_wait_behind_data", "a learner has no heartbeat link"),
     ("lease_overtakes_expiry", "a heartbeat link renews a lease and does not announce an expiry"),

@@ -10,6 +10,7 @@ use parking_lot::{Mutex, RwLock};
 
 use crate::backlog::Backlog;
 use crate::config::MemoryBudget;
+use crate::pool::Pool;
 use crate::time::Instant;
 use crate::tree::DataTree;
 use crate::watch::WatchManager;
@@ -53,6 +54,8 @@ pub struct Shared {
     pub tree: RwLock<DataTree>,
     pub watches: Mutex<WatchManager>,
     pub backlog: Arc<Backlog>,
+    /// For the requests of all connections that are not answered.
+    pub requests: Arc<Pool>,
     /// The availability zone of this member. Empty if it is unknown.
     pub zone: RwLock<Arc<str>>,
     /// With `data.unusable=wait`: the operator lets this member replace damaged data if no request comes.

@@ -184,6 +184,8 @@ pub(crate) const TABLE: &[(Topic, &[Key])] = &[
         flag("enableEagerACLCheck").or("false").spec(Plain),
         flag("enforce.auth.enabled").or("false").protects().spec(Plain),
         text("enforce.auth.schemes").protects().spec(Like("digest,ip")),
+        flag("enforceChroots").or("false").protects().spec(Plain)
+            .own("with `true`, a client that logs in with the password of a chroot can [use only that chroot](chroots.md#confine-applications)"),
         text("ensembleAuthName"),
         flag("IPAuthenticationProvider.usexforwardedfor").or("false"),
         text("java.security.auth.login.config").bare().protects(),

@@ -242,6 +242,11 @@ pub fn peer_config(options: &Options, id: i64, boot: u64, disk: &SimDisk) -> Pee
         memory: options.memory(id),
         intake: options.intake,
         seed: options.seed ^ ((id as u64) << 32) ^ boot,
-        rules: Rules { keeper_extensions: options.plain_member != Some(id), ..options.rules.clone() },
+        rules: Rules {
+            keeper_extensions: options.plain_member != Some(id),
+            // A Java leader would not go on with the pieces.
+            close_nodes: options.java_like.is_none().then_some(options.rules.step_nodes),
+            ..options.rules.clone()
+        },
     }
 }

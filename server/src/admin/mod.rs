@@ -40,4 +40,4 @@ use self::context::Admin;
 pub use self::java_text::FULL_VERSION;
 use self::java_text::{NOT_SERVING, java_double};
 pub(crate) use self::operator::tenants;
-pub(crate) use operator::chroot_record::is_login as is_chroot_login;
+pub(crate) use operator::chroot_record::chroots_of;

@@ -168,13 +168,17 @@ fn tls_gauges(admin: &Admin, found: &mut Vec<(&'static str, Number)>) {
 
 fn learner_gauges(admin: &Admin, facts: &Facts, found: &mut Vec<(&'static str, Number)>) {
     let others = || facts.learners.iter().filter(|learner| learner.sid != admin.config.my_id);
-    let synced = |voter: bool| others().filter(|learner| learner.synced && learner.voter == voter).count();
+    let synced =
+        |follower: bool| others().filter(move |learner| learner.synced && learner.follower == follower);
     if facts.role == Role::Leading {
         let (last, min, max) = admin.metrics.proposal_size.get();
         found.extend([
             ("learners", Number::of(others().count())),
-            ("synced_followers", Number::of(synced(true))),
-            ("synced_non_voting_followers", Number::Whole(0)),
+            ("synced_followers", Number::of(synced(true).count())),
+            (
+                "synced_non_voting_followers",
+                Number::of(synced(true).filter(|learner| !learner.voter).count()),
+            ),
             ("pending_syncs", Number::of(others().filter(|learner| !learner.synced).count())),
             ("leader_uptime", Number::of(admin.metrics.leader_uptime_ms())),
             ("last_proposal_size", Number::Whole(last)),
@@ -184,7 +188,7 @@ fn learner_gauges(admin: &Admin, facts: &Facts, found: &mut Vec<(&'static str, N
     }
     let observer_master = facts.role == Role::Following && admin.config.net.observer_master_port.is_some();
     if facts.role == Role::Leading || observer_master {
-        found.push(("synced_observers", Number::of(synced(false))));
+        found.push(("synced_observers", Number::of(synced(false).count())));
     }
 }
 

@@ -137,7 +137,11 @@ pub(super) fn properties_with(sources: &Sources, text: &str) -> Vec<Property> {
 }
 
 pub(super) fn settings_of(sources: &Sources, all: Vec<Property>) -> Settings {
-    let mut settings = Settings::new(Origin::whole(&file_name(sources)), all);
+    let file = Origin::whole(&file_name(sources));
+    let lines: Vec<Property> =
+        all.iter().filter(|property| property.origin.source == file.source).cloned().collect();
+    let mut settings = Settings::new(file, all);
+    sources.warn_of_differences(&lines, &mut settings);
     settings.java_properties = sources.java_properties();
     sources.warn_of_unused(&mut settings);
     settings

@@ -6,7 +6,8 @@ use std::path::{Path, PathBuf};
 use zk_jute::ServerId;
 
 use super::properties::{self, Origin, Property};
-use super::source::Settings;
+use super::source::{Settings, canonical};
+use super::strictness::java_spelling;
 
 /// The sources of properties. Later ones take precedence: environment, `-D`, file. As upstream, a key of the file
 /// overwrites the system property of the same name.
@@ -17,8 +18,8 @@ pub struct Sources {
     pub defines: Vec<String>,
     /// Lines `key=value` (`ZK_JAVA_PROPS`).
     pub env_properties: Option<String>,
-    /// A Java command line (`SERVER_JVMFLAGS`, then `JVMFLAGS`), of which only the `-Dkey=value` words count.
-    pub env_flags: Vec<String>,
+    /// The words of a Java command line, each with its variable. Only `-Dkey=value` counts.
+    pub env_flags: Vec<(&'static str, String)>,
     /// True if `zkEnv.sh` has run, which reads `java.env` and `zookeeper-env.sh`.
     pub by_script: bool,
     /// The id of this server, if the platform sets it. `myid` must then be missing or have the same id.
@@ -30,20 +31,19 @@ pub struct Sources {
 impl Sources {
     /// The sources of this process.
     pub fn from_env(file: Option<PathBuf>, defines: Vec<String>) -> Self {
-        let flags = ["SERVER_JVMFLAGS", "JVMFLAGS"].iter().filter_map(|name| std::env::var(name).ok());
         Self {
             file,
             defines,
             env_properties: std::env::var("ZK_JAVA_PROPS").ok(),
-            env_flags: flags.collect(),
+            env_flags: jvm_flags("SERVER_JVMFLAGS"),
             by_script: std::env::var_os("ZOOBINDIR").is_some(),
             my_id: None,
             namespace: std::env::var("ZKENSEMBLE_NAMESPACE").ok().filter(|name| !name.is_empty()),
         }
     }
 
-    fn flags(&self) -> impl Iterator<Item = &str> {
-        self.env_flags.iter().flat_map(|flags| flags.split_whitespace())
+    fn flags(&self) -> impl Iterator<Item = Property> {
+        self.env_flags.iter().filter_map(|(variable, word)| Some(define(variable, word.strip_prefix("-D")?)))
     }
 
     /// The system properties that a JVM would have, apart from those of the file.
@@ -52,9 +52,25 @@ impl Sources {
         let user =
             user.into_iter().filter_map(|(key, name)| Some((key.to_owned(), std::env::var(name).ok()?)));
         let separators = ["/", "file.separator"].map(|key| (key.to_owned(), "/".to_owned()));
-        let flags =
-            self.flags().filter_map(|word| word.strip_prefix("-D")).map(|word| define("JVMFLAGS", word));
-        user.chain(separators).chain(flags.map(|property| (property.key, property.value))).collect()
+        user.chain(separators).chain(self.flags().map(|property| (property.key, property.value))).collect()
+    }
+
+    /// Warns of each key that works here, and that a Java server would not read from its source. Members would differ without a sign.
+    pub(super) fn warn_of_differences(&self, in_file: &[Property], settings: &mut Settings) {
+        // The operator writes the file, and no Java server reads that.
+        let lines = in_file.iter().filter(|_| self.namespace.is_none()).map(|line| (line.clone(), true));
+        for (Property { key, origin, .. }, is_line) in lines.chain(self.flags().map(|flag| (flag, false))) {
+            let name = canonical(&key);
+            let Some(spelling) = java_spelling(&name, &key, is_line) else { continue };
+            let text = if settings.place(&name) == origin {
+                format!(
+                    "{key} is read as {name}, and a Java server ignores it here: write {spelling}, or remove it"
+                )
+            } else {
+                format!("{key} has no effect here, as in a Java server: write {spelling}")
+            };
+            settings.warn(origin, text);
+        }
     }
 
     /// Warns of files and flags that a Java server would use and this process does not.
@@ -67,17 +83,16 @@ impl Sources {
             settings.warn(Origin::whole(&script.display().to_string()), text.to_owned());
         }
         for flag in ["-javaagent", "-Dcom.sun.management.jmxremote.port"] {
-            if self.flags().any(|word| word.starts_with(flag)) {
+            if let Some((variable, _)) = self.env_flags.iter().find(|(_, word)| word.starts_with(flag)) {
                 let text =
                     format!("{flag} has no effect: there is no JVM; docs/metrics.md names the replacements");
-                settings.warn(Origin::whole("JVMFLAGS"), text);
+                settings.warn(Origin::whole(variable), text);
             }
         }
     }
 
     pub(super) fn properties_outside_the_file(&self) -> Vec<Property> {
-        let words = self.flags().filter_map(|word| word.strip_prefix("-D")).filter(|word| is_ours(word));
-        let mut found: Vec<_> = words.map(|word| define("JVMFLAGS", word)).collect();
+        let mut found: Vec<_> = self.flags().filter(|flag| is_ours(&flag.key)).collect();
         if let Some(text) = &self.env_properties {
             found.extend(properties::parse("ZK_JAVA_PROPS", text));
         }
@@ -86,17 +101,36 @@ impl Sources {
     }
 }
 
+/// The flags that a JVM would get from the environment and from a script that passes `variable`, in the order of rising precedence.
+pub(super) fn jvm_flags(variable: &'static str) -> Vec<(&'static str, String)> {
+    let mut all = Vec::new();
+    for name in ["JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS", variable, "JVMFLAGS", "_JAVA_OPTIONS"] {
+        let (mut words, mut quote) = (vec![String::new()], None);
+        for letter in std::env::var(name).unwrap_or_default().chars() {
+            match letter {
+                _ if quote == Some(letter) => quote = None,
+                // A JVM knows quotes in its own variables. The shell of a script does not.
+                '"' | '\'' if quote.is_none() && name.ends_with("_OPTIONS") => quote = Some(letter),
+                _ if quote.is_none() && letter.is_whitespace() => words.push(String::new()),
+                _ => words.iter_mut().next_back().into_iter().for_each(|word| word.push(letter)),
+            }
+        }
+        all.extend(words.into_iter().map(|word| (name, word)));
+    }
+    all
+}
+
 /// True for the properties of ZooKeeper. `JVMFLAGS` may contain properties for Java itself.
-fn is_ours(word: &str) -> bool {
+fn is_ours(key: &str) -> bool {
     const PREFIXES: [&str; 6] = [
         "zookeeper.",
         "jute.",
         "znode.",
         "readonlymode.",
-        "java.security.auth.login.config=",
-        "java.security.krb5.conf=",
+        "java.security.auth.login.config",
+        "java.security.krb5.conf",
     ];
-    PREFIXES.iter().any(|prefix| word.starts_with(prefix))
+    PREFIXES.iter().any(|prefix| key.starts_with(prefix))
 }
 
 fn define(source: &str, word: &str) -> Property {

@@ -15,6 +15,13 @@ pub(super) fn read_rules(settings: &mut Settings, client: &ClientPortConfig) -> 
     let digest_algorithm = read_digest_algorithm(settings);
     let ensemble_names = read_ensemble_names(settings);
     let (extended_types, old_ttls) = read_node_types(settings);
+    let required_schemes = read_required_schemes(settings, digest_algorithm.is_some());
+    let enforce_chroots = settings.flag("enforceChroots");
+    if enforce_chroots && !required_schemes.contains(&CHROOT_SCHEME.into()) {
+        let text =
+            "enforceChroots has no effect: set enforce.auth.enabled, and add chroot to enforce.auth.schemes";
+        settings.warn(settings.place("enforceChroots"), text.to_owned());
+    }
     Rules {
         skip_acl: settings.disables_protection("skipACL", "yes"),
         eager_acl_check: settings.flag("enableEagerACLCheck"),
@@ -33,6 +40,8 @@ pub(super) fn read_rules(settings: &mut Settings, client: &ClientPortConfig) -> 
         digest_enabled: settings.flag("digest.enabled"),
         close_session_txn: settings.flag("closeSessionTxn.enabled"),
         step_nodes: Rules::default().step_nodes,
+        close_nodes: None,
+        enforce_chroots,
         digest_algorithm,
         super_digest: settings.text("DigestAuthenticationProvider.superDigest").map(Into::into),
         x509: has_provider(settings, X509_PROVIDER) || settings.asks_for_tls(Side::Client),
@@ -42,7 +51,7 @@ pub(super) fn read_rules(settings: &mut Settings, client: &ClientPortConfig) -> 
         sasl_super_users: read_super_users(settings),
         any_sasl_user: settings.text("letAnySaslUserDoX").map(Into::into),
         allow_sasl_failed: settings.flag("allowSaslFailedClients"),
-        required_schemes: read_required_schemes(settings, digest_algorithm.is_some()),
+        required_schemes,
         ensemble_names,
         max_buffer: client.max_buffer,
         container_check_ms: settings.number("znode.container.checkIntervalMs").unsigned_abs(),

@@ -223,7 +223,9 @@ fn users(settings: &mut Settings, section: &str, modules: &[Module]) -> Credenti
 }
 
 fn check_modules(settings: &mut Settings, section: &str, modules: &[Module]) {
-    for module in modules.iter().filter(|module| !module.class.ends_with(".DigestLoginModule")) {
+    // A Java server takes only the users from Kafka's two modules, and checks DIGEST-MD5 logins against them.
+    let lists = [".DigestLoginModule", ".PlainLoginModule", ".ScramLoginModule"];
+    for module in modules.iter().filter(|module| !lists.iter().any(|name| module.class.ends_with(name))) {
         let text = format!(
             "{LOGIN_CONFIG}: section {section} asks for {}, but DigestLoginModule and Krb5LoginModule are all that is built in",
             module.class

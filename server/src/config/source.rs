@@ -64,26 +64,10 @@ impl Settings {
     /// Takes properties in the order of rising precedence, and checks their keys. `main` names the configuration
     /// file.
     pub fn new(main: Origin, mut properties: Vec<Property>) -> Self {
-        let mut prefixed = Vec::new();
-        properties.retain(|Property { key, origin, .. }| {
-            let Some(name) = key.strip_prefix("zookeeper.").filter(|_| origin.source == main.source) else {
-                return true;
-            };
-            let sensitive = SENSITIVE_KEYS.contains(&name);
-            let message = if sensitive {
-                format!("{key} has no effect in a file: there its name is {name}")
-            } else {
-                format!(
-                    "{key} is read as {name}, and a Java server ignores it: write {name}, or remove the line"
-                )
-            };
-            prefixed.push((origin.clone(), message));
-            !sensitive
-        });
+        let is_sensitive =
+            |key: &str| key.strip_prefix("zookeeper.").is_some_and(|name| SENSITIVE_KEYS.contains(&name));
+        properties.retain(|Property { key, origin, .. }| origin.source != main.source || !is_sensitive(key));
         let mut settings = Self::without_key_checks(main, properties);
-        for (origin, message) in prefixed {
-            settings.warn(origin, message);
-        }
         settings.check_keys();
         settings
     }

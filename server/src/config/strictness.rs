@@ -27,6 +27,18 @@ pub(super) fn system_name(key: &str) -> Option<String> {
     (!is_bare && !is_listed(PARSED, key)).then(|| format!("zookeeper.{key}"))
 }
 
+/// How to give a Java server the key `name`, if it ignores the way in which that is `written` in the file or in a flag.
+pub(super) fn java_spelling(name: &str, written: &str, in_file: bool) -> Option<String> {
+    let (line, is_bare) = (format!("{name} in zoo.cfg"), written == name);
+    match entry(name)?.origin {
+        Origin::BareProperty => (in_file || !is_bare).then(|| format!("-D{name} in JVMFLAGS")),
+        _ if in_file => (!is_bare).then_some(line),
+        // Only these have a system property as their default.
+        Origin::Parsed if !name.starts_with("multiAddress.") => Some(line),
+        _ => is_bare.then(|| format!("-Dzookeeper.{name}")),
+    }
+}
+
 /// A value without the quotes and the comment that other formats allow.
 pub(super) fn bare(value: &str) -> &str {
     value.split(['#', ';']).next().unwrap_or_default().trim().trim_matches(['"', '\''])

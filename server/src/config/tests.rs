@@ -300,7 +300,7 @@ fn defines_and_environment_are_read_and_the_file_wins() {
             "zookeeper.4lw.commands.whitelist=*\nzookeeper.commitLogCount=900\nzookeeper.skipACL=yes"
                 .to_owned(),
         ),
-        env_flags: vec!["-Xmx1g -Dzookeeper.admin.serverPort=9090 -Dfile.encoding=x".to_owned()],
+        env_flags: words("-Xmx1g -Dzookeeper.admin.serverPort=9090 -Dfile.encoding=x"),
         ..Sources::default()
     };
     let loaded = load(&sources).expect("valid");
@@ -317,7 +317,7 @@ fn properties_for_clients_are_no_members() {
     let files = Files::new();
     let file = files.write("zoo.cfg", &format!("clientPort=2181\ndataDir={}", files.dir.path().display()));
     let flags = "-Dzookeeper.server.principal=zookeeper/host@REALM -Dzookeeper.server.realm=REALM".to_owned();
-    let sources = Sources { file: Some(file), env_flags: vec![flags], ..Sources::default() };
+    let sources = Sources { file: Some(file), env_flags: words(&flags), ..Sources::default() };
     assert!(load(&sources).expect("valid").config.peer.membership.is_none());
 }
 
@@ -382,7 +382,7 @@ fn numbers_are_read_in_hexadecimal_too_and_a_buffer_beyond_all_bounds_is_cut() {
     assert_eq!(Files::new().config(&format!("{base}0x9fffff")).client.max_buffer, 0x9f_ffff);
     assert_eq!(Files::new().config(&format!("{base}2147483647")).client.max_buffer, 0x1fff_ffff);
     for bad in ["0x", "0x-5", "#+5", "0xfg"] {
-        assert!(Files::new().warnings(&format!("{base}{bad}"))[0].contains("is not allowed"), "{bad}");
+        assert!(Files::new().warnings(&format!("{base}{bad}")).concat().contains("is not allowed"), "{bad}");
     }
 }
 
@@ -532,4 +532,25 @@ fn an_id_the_platform_gives_must_agree_with_myid() {
     let config = load_as(3).expect("the store refuses it").config;
     assert_eq!((config.my_id.0, config.storage.my_id), (3, Some(zk_jute::ServerId(3))));
     assert_eq!(config.peer.on_unusable, zk_core::config::OnUnusable::Wait);
+}
+
+fn words(flags: &str) -> Vec<(&'static str, String)> {
+    flags.split(' ').map(|word| ("JVMFLAGS", word.to_owned())).collect()
+}
+
+/// Fault: with `jute.maxbuffer` in the file, this server took writes that its Java peers could not read, and gave no warning.
+#[test]
+fn each_key_that_java_ignores_in_its_source_gets_a_warning() {
+    for (line, flag, expected) in [
+        ("jute.maxbuffer=4000000", "", "ignores it here: write -Djute.maxbuffer in JVMFLAGS"),
+        ("", "-Dzookeeper.jute.maxbuffer=4000000", "ignores it here: write -Djute.maxbuffer in JVMFLAGS"),
+        ("", "-Dzookeeper.maxClientCnxns=5", "ignores it here: write maxClientCnxns in zoo.cfg"),
+        ("", "-DsnapCount=5", "no effect here, as in a Java server: write -Dzookeeper.snapCount"),
+        ("maxClientCnxns=5", "-Djute.maxbuffer=4000000 -Dzookeeper.snapCount=5", ""),
+    ] {
+        let sources = Sources { file: Some("zoo.cfg".into()), env_flags: words(flag), ..Sources::default() };
+        let settings = super::build::settings_of(&sources, super::build::properties_with(&sources, line));
+        let told: String = settings.warnings.iter().map(ToString::to_string).collect();
+        assert!(told.contains(expected) && told.is_empty() == expected.is_empty(), "{line} {flag}: {told}");
+    }
 }

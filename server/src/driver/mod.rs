@@ -44,6 +44,8 @@ use crate::metrics::Metrics;
 /// Events handled before connections are woken and new messages are sorted, and the time for them.
 const BATCH: usize = 256;
 const BATCH_MS: u64 = 5;
+/// Light sessions pass the others this often, because that takes a look at each waiting request.
+const PASS_EVERY_MS: u64 = 20;
 /// Longest sleep, so that a clock that was set back cannot stall timers.
 const SLEEP_MAX: Duration = Duration::from_secs(1);
 
@@ -60,6 +62,7 @@ pub struct Driver {
     receiver: UnboundedReceiver<Message>,
     /// What the peer does not take in yet.
     lanes: Lanes<Message>,
+    next_pass: Instant,
     clock: Clock,
     /// The newest facts, for readers that cannot wait for the driver.
     published: Arc<Mutex<Facts>>,
@@ -89,6 +92,7 @@ impl Driver {
             sink,
             receiver,
             lanes: Lanes::default(),
+            next_pass: Instant(0),
             due: clock.mono(),
             now: clock.now(),
             clock,
@@ -158,7 +162,12 @@ impl Driver {
 
     /// The next message that the peer takes in now.
     fn next(&mut self) -> Option<Message> {
-        self.lanes.pop(self.accepted())
+        let accepted = self.accepted();
+        if accepted.requests && self.now.mono >= self.next_pass {
+            self.next_pass = self.now.mono.plus_ms(PASS_EVERY_MS);
+            self.lanes.let_light_sessions_pass(Message::weight);
+        }
+        self.lanes.pop(accepted)
     }
 
     /// Gives the other tasks of the loop a turn. Without work, it waits for a message or for the next deadline of the peer.

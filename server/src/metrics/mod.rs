@@ -15,6 +15,7 @@ mod transaction_latency;
 mod written;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::Instant;
 
@@ -266,6 +267,17 @@ impl Metrics {
             ("read_per_namespace", &self.read_below),
             ("write_per_namespace", &self.written_below),
         ]
+    }
+
+    /// Frees the series of top nodes that no longer exist. Does not return.
+    pub async fn forget_deleted_names(self: Arc<Self>, shared: Arc<zk_core::Shared>) {
+        loop {
+            tokio::time::sleep(std::time::Duration::from_secs(30)).await;
+            let tree = shared.tree.read().clone();
+            let stays = |name: &str| !shared.is_serving() || tree.node(&format!("/{name}")).is_some();
+            [&self.read_below, &self.written_below].into_iter().for_each(|set| set.retain(stays));
+            self.quota_exceeded.lock().retain(|name, _| stays(name));
+        }
     }
 
     fn quota_exceeded(&self, namespace: &str) {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use parking_lot::Mutex;
 
@@ -14,12 +15,16 @@ const KEYS_MAX: usize = 1000;
 const RECENT_MAX: usize = 8;
 
 #[derive(Debug, Default)]
-pub struct SummarySet(Mutex<BTreeMap<String, Arc<Summary>>>);
+pub struct SummarySet {
+    all: Mutex<BTreeMap<String, Arc<Summary>>>,
+    /// Changes when keys may have gone.
+    version: AtomicU64,
+}
 
 impl SummarySet {
     /// The summary of `key`; `None` if the set is full.
     pub fn of(&self, key: &str) -> Option<Arc<Summary>> {
-        let mut all = self.0.lock();
+        let mut all = self.all.lock();
         if let Some(summary) = all.get(key) {
             return Some(summary.clone());
         }
@@ -28,31 +33,41 @@ impl SummarySet {
 
     /// All summaries, by key.
     pub fn all(&self) -> BTreeMap<String, Arc<Summary>> {
-        self.0.lock().clone()
+        self.all.lock().clone()
+    }
+
+    pub(super) fn retain(&self, stays: impl Fn(&str) -> bool) {
+        self.all.lock().retain(|key, _| stays(key));
+        self.version.fetch_add(1, Relaxed);
     }
 
     pub fn reset(&self) {
-        self.0.lock().values().for_each(|summary| summary.reset());
+        self.all.lock().values().for_each(|summary| summary.reset());
     }
 }
 
-/// The summaries that one connection or thread used last. The lock of the set is needed only for other keys. A key
-/// without a summary never gets one later, because a set never removes summaries.
+/// The summaries that one connection or thread used last. The lock of the set is needed only for other keys.
 #[derive(Debug, Default)]
-pub struct RecentSummaries(Vec<(Box<str>, Option<Arc<Summary>>)>);
+pub struct RecentSummaries {
+    used: Vec<(Box<str>, Option<Arc<Summary>>)>,
+    version: u64,
+}
 
 impl RecentSummaries {
     /// As [`SummarySet::of`].
     pub fn of(&mut self, set: &SummarySet, key: &str) -> Option<&Summary> {
-        let at = match self.0.iter().position(|(known, _)| **known == *key) {
+        if std::mem::replace(&mut self.version, set.version.load(Relaxed)) != self.version {
+            self.used.clear();
+        }
+        let at = match self.used.iter().position(|(known, _)| **known == *key) {
             Some(at) => at,
             None => {
-                self.0.truncate(RECENT_MAX - 1);
-                self.0.insert(0, (key.into(), set.of(key)));
+                self.used.truncate(RECENT_MAX - 1);
+                self.used.insert(0, (key.into(), set.of(key)));
                 0
             }
         };
-        self.0[at].1.as_deref()
+        self.used[at].1.as_deref()
     }
 }
 
@@ -70,12 +85,17 @@ mod tests {
         }
         let all = set.all();
         assert_eq!((all.len(), all["2"].count(), all["3"].count()), (KEYS_MAX, 2, 1));
-        assert!(recent_summaries.0.len() <= RECENT_MAX);
+        assert!(recent_summaries.used.len() <= RECENT_MAX);
         assert!(
-            recent_summaries.of(&set, "one more").is_none() && &*recent_summaries.0[0].0 == "one more",
+            recent_summaries.of(&set, "one more").is_none() && &*recent_summaries.used[0].0 == "one more",
             "remembered too"
         );
         set.reset();
         assert_eq!(all["2"].count(), 0);
+        set.retain(|key| key == "3");
+        ["2", "one more"]
+            .into_iter()
+            .for_each(|key| recent_summaries.of(&set, key).expect("a free place").record(1));
+        assert_eq!(set.all().values().map(|summary| summary.count()).collect::<Vec<_>>(), [1, 0, 1]);
     }
 }

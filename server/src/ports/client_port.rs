@@ -12,7 +12,6 @@ use zk_core::client::{ClientConfig, CloseReason, RequestThrottle};
 use zk_jute::SessionId;
 
 use super::loop_permits::LoopPermits;
-use super::request_budget::RequestBudget;
 use crate::admin::context::Admin;
 use crate::admin::thread::AdminThread;
 use crate::clock::Clock;
@@ -41,7 +40,8 @@ pub struct ClientPort {
     pub outstanding_limit: usize,
     /// Wakes a connection that waits because `request_throttle_max_requests` are in flight.
     pub request_slot_freed: Notify,
-    pub request_budget: RequestBudget,
+    /// Its blocking threads do the long work. Bound of their queue: two pieces of work for each connection.
+    pub long_work: tokio::runtime::Handle,
     pub permits: LoopPermits,
 }
 

@@ -11,7 +11,6 @@ mod link_reader;
 mod link_writer;
 pub mod loop_permits;
 pub mod quorum_port;
-pub mod request_budget;
 mod sasl;
 mod session;
 mod spool;

@@ -20,7 +20,6 @@ use zk_member_api::insight;
 
 use super::client_port::ClientPort;
 use super::loop_permits::{Habits, LoopPermit};
-use super::request_budget::{ALLOWANCE, Share, stalled};
 use crate::handle::Message;
 use crate::mailbox::Mailbox;
 use crate::metrics::RecentSummaries;
@@ -61,17 +60,14 @@ pub(super) struct Session {
     conn: ClientConn,
     mailbox: Arc<Mailbox>,
     admission: Admission,
-    /// Received and not parsed. Bound: the request that `share` has room for, and one chunk.
+    /// Received and not parsed. Bound: the request that the connection has admitted, and one chunk.
     input: BytesMut,
-    share: Share,
     /// Bytes to read next.
     read_size: usize,
     /// The driver knows the mailbox.
     registered: bool,
     /// The socket did not take all output, because the client does not read.
     socket_full: bool,
-    /// When a large request last got its memory or more bytes.
-    quiet_since: Instant,
     published: ConnInfo,
     published_ids: Arc<[Id]>,
     recent_summaries: RecentSummaries,
@@ -95,15 +91,14 @@ impl Session {
             conn,
             admission,
             input,
-            share: Share::of(&port.request_budget),
             port,
             read_size: READ_LITTLE,
             registered: false,
             socket_full: false,
-            quiet_since: Instant::now(),
             published_ids: Arc::default(),
             recent_summaries: RecentSummaries::default(),
         });
+        session.conn.set_waker(session.mailbox.clone().into());
         // If this server stood still, the client may have left long ago, and have its session at another one.
         if ClientConn::resumes(&session.input) && session.stream.has_ended() {
             session.connection_lost(&io::ErrorKind::UnexpectedEof.into());
@@ -169,7 +164,6 @@ impl Session {
             }
             let writing = !self.conn.output().is_empty() || self.stream.wants_flush();
             let reading = self.conn.wants_input();
-            let quiet_since = self.quiet_since;
             tokio::select! {
                 ready = self.stream.readable(), if reading || self.conn.looks_ahead() => match ready {
                     Ok(()) => self.receive(),
@@ -181,11 +175,6 @@ impl Session {
                     }
                 }
                 () = self.mailbox.woken() => {}
-                bytes = self.share.granted() => {
-                    self.quiet_since = Instant::now();
-                    self.conn.grant_credit(bytes);
-                }
-                () = stalled(quiet_since), if reading && self.conn.admitted_len() > ALLOWANCE => self.end_if_stalled(),
                 () = self.port.request_slot_freed.notified(), if self.conn.waits_for_place() => {}
                 () = deadline.as_mut() => self.conn.on_tick(self.port.clock.now()),
             }
@@ -212,7 +201,6 @@ impl Session {
             }
             self.conn.set_overloaded(self.port.is_overloaded());
             self.conn.drive(now, &mut self.input);
-            self.share.update(&mut self.conn);
             self.port.wake_waiting_connection();
             self.pass_commands();
             self.publish();
@@ -226,6 +214,9 @@ impl Session {
             let sent = self.send(now);
             // A client that reads its answers is alive, which the core must learn.
             self.pass_commands();
+            if self.conn.has_more() {
+                continue;
+            }
             if !sent {
                 return false;
             }
@@ -250,8 +241,11 @@ impl Session {
         usize::try_from(i32::from_be_bytes(*length)).is_ok_and(|len| self.input.len() < 4 + len)
     }
 
-    /// Hands the commands for the core to the driver, in one message.
+    /// Hands the commands for the core to the driver, in one message, and long work to its threads.
     fn pass_commands(&mut self) {
+        if let Some(work) = self.conn.take_long_work() {
+            self.port.long_work.spawn_blocking(|| work.run());
+        }
         let conn = self.conn.id();
         let mut inputs: Vec<_> =
             self.conn.drain_commands().map(|command| Input::Client { conn, command }).collect();
@@ -307,19 +301,7 @@ impl Session {
         sent_any
     }
 
-    /// Takes the memory from a request that does not come, if others wait for it.
-    fn end_if_stalled(&mut self) {
-        let before = self.input.len();
-        self.receive();
-        if self.input.len() == before && !self.port.request_budget.has_room() {
-            self.conn.close(CloseReason::StalledRequest);
-        }
-    }
-
     fn receive(&mut self) {
-        if self.input.len() + self.read_size > ALLOWANCE || self.conn.admitted_len() > ALLOWANCE {
-            self.quiet_since = Instant::now();
-        }
         // Frees the memory that a burst of requests needed.
         if self.input.is_empty() && self.read_size == READ_LITTLE && self.input.capacity() > 2 * READ_LITTLE {
             self.input = BytesMut::new();
@@ -339,7 +321,7 @@ impl Session {
                 self.port.metrics.bytes_received.add(bytes as u64);
                 let more = bytes >= self.read_size
                     && self.conn.admitted_len() < READ_CHUNK
-                    && self.port.request_budget.has_room();
+                    && self.port.shared.requests.has_room();
                 self.read_size = if more { READ_CHUNK.min(2 * self.read_size) } else { READ_LITTLE };
                 self.conn.on_progress(self.port.clock.now());
             }
@@ -389,6 +371,8 @@ impl Session {
 
     /// Reports the end to the core, logs the reason, and sends the last answers.
     async fn finish(&mut self) {
+        // The pool no longer counts it.
+        self.input = BytesMut::new();
         self.port.wake_waiting_connection();
         self.pass_commands();
         if let Some(reason) = self.conn.closing() {

@@ -19,6 +19,7 @@ mod stop;
 pub mod stopped;
 #[cfg(test)]
 mod tests;
+mod threads;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -42,6 +43,7 @@ use self::listeners::Servers;
 use self::port_security::PortSecurity;
 use self::ports::Ports;
 use self::stop::{Cause, Parent, Stop};
+use self::threads::ClientThreads;
 use crate::acts::{Acts, Caller, socket};
 use crate::admin::context::{Admin, Transfers};
 use crate::admin::disk_view::DiskView;
@@ -71,14 +73,14 @@ use crate::ports::client_port::ClientPort;
 use crate::ports::election_port::ElectionPort;
 use crate::ports::loop_permits::LoopPermits;
 use crate::ports::quorum_port::QuorumPort;
-use crate::ports::request_budget;
-use crate::ports::request_budget::RequestBudget;
 use crate::record::Record;
 
 /// How long the last answers to clients and to the control socket may take after the halt.
 const LAST_ANSWERS_LIMIT: Duration = Duration::from_secs(2);
 /// Bytes of answers that may wait for one client's socket.
 const CLIENT_OUTPUT_MAX: usize = 256 << 10;
+/// Bytes of requests that a connection may have without asking.
+const REQUEST_ALLOWANCE: usize = 16 << 10;
 
 /// Why a server could not start, with the exit code.
 #[derive(Debug)]
@@ -116,7 +118,7 @@ pub fn load_config(sources: &Sources) -> Result<Config, Exit> {
 /// Runs the server until it halts.
 pub fn start(sources: Sources, exit_with_parent: Option<Option<i32>>) -> Exit {
     let parent = exit_with_parent.map(Parent::of);
-    let runtime = match runtime::Builder::new_multi_thread().enable_all().thread_name("net").build() {
+    let runtime = match runtime::Builder::new_current_thread().enable_all().thread_name("start").build() {
         Ok(runtime) => runtime,
         Err(failure) => {
             error!(error = %failure, "no runtime");
@@ -140,7 +142,7 @@ pub fn start(sources: Sources, exit_with_parent: Option<Option<i32>>) -> Exit {
 async fn run(sources: Sources, parent: Option<Parent>) -> Result<Exit, StartError> {
     // Before anything that can take long: a server that is still starting must stop at once when it is asked to.
     let mut stop = Stop::install(parent)?;
-    let Running { driver, lifecycle, connections, audited, socket_file: _socket_file } = tokio::select! {
+    let Running { driver, lifecycle, connections, audited, socket_file: _socket_file, threads: _threads } = tokio::select! {
         running = launch(sources) => running?,
         cause = stop.asked() => {
             info!(%cause, "startup cancelled");
@@ -185,26 +187,38 @@ pub struct Running {
     connections: Arc<Connections>,
     audited: bool,
     socket_file: Option<socket::SocketFile>,
+    threads: ClientThreads,
 }
 
 /// Starts a server in this process. The caller may drop the future: it waits only before it changes data.
 pub async fn launch(sources: Sources) -> Result<Running, StartError> {
-    let (config, security, ports) = prepare(sources.clone()).await?;
+    let (config, security) = prepare(sources.clone()).await?;
+    let threads = ClientThreads::start(config.peer.memory.limit).context("threads for clients")?;
+    let (sockets, long_work) = (threads.sockets.clone(), threads.long_work.clone());
+    // A socket or a task belongs to the runtime that is entered at its creation.
+    let mut open = Box::pin(Ports::open(&config));
+    let ports = std::future::poll_fn(|context| {
+        let _entered = sockets.enter();
+        open.as_mut().poll(context)
+    })
+    .await?;
+    drop(open);
+    let _entered = sockets.enter();
     record_memory_damage(config.storage.data_dir.clone());
     let (lifecycle, announce) = Lifecycle::new();
     let audited = config.peer.rules.audit;
-    let server = Server::build(config, security, &lifecycle, announce)?;
+    let server = Server::build(config, security, &lifecycle, announce, long_work)?;
     let (driver, connections) = (server.admin.driver.clone(), server.admin.connections.clone());
     let questions = insight::on_socket(server.admin.clone(), server.admin_thread.clone());
     let socket_file =
         socket::start(&server.admin.config.storage.data_dir, server.admin.acts.clone(), questions);
     reload::start(sources, server.servers.client.clone()).context("reloading the configuration")?;
     server.serve(ports).context("admin and metrics ports")?;
-    Ok(Running { driver, lifecycle, connections, audited, socket_file })
+    Ok(Running { driver, lifecycle, connections, audited, socket_file, threads })
 }
 
-/// Does all of the start that changes no data on disk, except that it creates directories and `myid`.
-async fn prepare(sources: Sources) -> Result<(Arc<Config>, PortSecurity, Ports), StartError> {
+/// Reads the configuration and the keys. It changes no data on disk, except that it creates directories and `myid`.
+async fn prepare(sources: Sources) -> Result<(Arc<Config>, PortSecurity), StartError> {
     // On a thread of its own: a file system that hangs must not delay signals.
     let read = tokio::task::spawn_blocking(move || -> Result<(Config, PortSecurity), StartError> {
         let mut config = load_config(&sources)
@@ -224,8 +238,7 @@ async fn prepare(sources: Sources) -> Result<(Arc<Config>, PortSecurity, Ports),
         Ok((config, security))
     });
     let (config, security) = read.await.context("reading the configuration")??;
-    let ports = Ports::open(&config).await?;
-    Ok((Arc::new(config), security, ports))
+    Ok((Arc::new(config), security))
 }
 
 /// How serving ended.
@@ -311,6 +324,7 @@ impl Server {
         security: PortSecurity,
         lifecycle: &Lifecycle,
         announce: watch::Sender<Option<HaltReason>>,
+        long_work: runtime::Handle,
     ) -> anyhow::Result<Self> {
         let (clock, metrics, shared) = (Clock::start(), Arc::new(Metrics::default()), Shared::new());
         let (published, record) = (Arc::new(Mutex::default()), Arc::new(Record::new(clock)));
@@ -371,7 +385,7 @@ impl Server {
             tls: security.tls.clone(),
         });
         let admin_thread = AdminThread::start().context("admin thread")?;
-        let client = Arc::new(client_port(&admin, &security, &admin_thread, the_loop));
+        let client = Arc::new(client_port(&admin, &security, &admin_thread, the_loop, long_work));
         let servers = Servers { security, client, election, quorum, member_thread: runtime };
         Ok(Self { admin, admin_thread, servers })
     }
@@ -404,6 +418,7 @@ impl Server {
         self.admin_thread.spawn(adoption::run(self.admin.clone()));
         self.admin_thread.spawn(tenants::follow(self.admin.clone()));
         self.admin_thread.spawn(counters::watch(self.admin.shared.clone()));
+        self.admin_thread.spawn(self.admin.metrics.clone().forget_deleted_names(self.admin.shared.clone()));
         listeners::serve(&config, &members, self.servers, ports.open);
         for (listener, protocol) in ports.metrics {
             let listener = self.admin_thread.take_listener(listener)?;
@@ -426,12 +441,14 @@ fn client_port(
     security: &PortSecurity,
     admin_thread: &AdminThread,
     the_loop: runtime::Handle,
+    long_work: runtime::Handle,
 ) -> ClientPort {
     let config = &admin.config;
+    admin.shared.requests.set_limit(config.peer.memory.requests);
     ClientPort {
         config: Arc::new(client_config(config, admin.limits.clone())).into(),
         request_slot_freed: tokio::sync::Notify::new(),
-        request_budget: RequestBudget::new(config.peer.memory.requests, config.peer.rules.max_buffer),
+        long_work,
         permits: LoopPermits::new(the_loop, runtime::Handle::current()),
         shared: admin.shared.clone(),
         driver: admin.driver.clone(),
@@ -477,10 +494,10 @@ fn client_config(config: &Config, limits: Arc<Limits>) -> ClientConfig {
         sessionless_timeout_ms: config.client.sessionless_timeout,
         limits,
         passwords: live.session_passwords.clone(),
-        is_chroot_login: crate::admin::is_chroot_login,
+        chroots_of: crate::admin::chroots_of,
         outstanding_max: config.client.outstanding_limit,
         outstanding_bytes_max: OUTSTANDING_BYTES_MAX,
-        request_allowance: request_budget::ALLOWANCE,
+        request_allowance: REQUEST_ALLOWANCE,
         keeper_read_max: config.peer.memory.requests,
         output_max: CLIENT_OUTPUT_MAX,
         timing: config.ensemble.as_ref().map(|_| config.peer.timing),

@@ -61,6 +61,8 @@ impl Stop {
     pub(super) fn install(parent: Option<Parent>) -> anyhow::Result<Self> {
         let terminate = signal(SignalKind::terminate()).context("SIGTERM cannot be handled")?;
         let interrupt = signal(SignalKind::interrupt()).context("SIGINT cannot be handled")?;
+        // Users send it to a JVM for a list of its threads. The handler stays after the drop.
+        drop(signal(SignalKind::quit()).context("SIGQUIT cannot be handled")?);
         Ok(Self { terminate, interrupt, parent })
     }
 

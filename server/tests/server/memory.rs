@@ -88,7 +88,7 @@ fn list_at_once(member: &Member) {
             Err(_) => eventually("the log names the cause", || {
                 let (log, session) = (member.log(), format!("session={:#x} ", lister.session));
                 log.lines()
-                    .any(|line| line.contains(&session) && line.contains("does not take its large answer"))
+                    .any(|line| line.contains(&session) && line.contains("other clients need that memory"))
             }),
         }
     }
@@ -307,7 +307,7 @@ fn a_client_that_stops_in_a_large_request_loses_its_memory_to_those_that_wait() 
     let begun = [&1_000_000_u32.to_be_bytes()[..], &[0; 30_000]].concat();
     let mut silent: Vec<Client> = (0..4).map(|_| member.client()).collect();
     silent.iter_mut().for_each(|silent| silent.write_raw(&begun).expect("send"));
-    eventually("a stalled client is closed", || member.log().contains("in the middle of a large request"));
+    eventually("a stalled client is closed", || member.log().contains("other clients need that memory"));
     client.create("/a", &vec![1; 1_000_000]).expect("create");
 }
 

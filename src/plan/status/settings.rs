@@ -8,6 +8,9 @@ use crate::observation::view::View;
 pub(super) fn conflicts(spec: &ZkEnsembleSpec) -> Option<Verdict> {
     let (tls, required) = (spec.tls.as_ref(), spec.auth.as_ref().is_some_and(|auth| auth.required));
     let client = tls.and_then(|tls| tls.client.as_ref());
+    let accepts_chroots =
+        spec.auth.as_ref().is_some_and(|auth| auth.also_accept.contains(&zk_crd::Login::ZkNode))
+            || spec.config.get("enforce.auth.schemes").is_some_and(|schemes| schemes.contains("chroot"));
     let why = |key: &str, value: &str| match key {
         "enforce.auth.enabled" if required && value == "true" => {
             Some("beside spec.auth.required: use spec.auth.alsoAccept")
@@ -16,6 +19,9 @@ pub(super) fn conflicts(spec: &ZkEnsembleSpec) -> Option<Verdict> {
             Some("without a second login, because of spec.auth.required: use superUser")
         }
         "allowSaslFailedClients" if required && value == "true" => Some("beside spec.auth.required"),
+        "enforceChroots" if value == "true" && !accepts_chroots => {
+            Some("without ZkNode in spec.auth.alsoAccept")
+        }
         "superUser" | "letAnySaslUserDoX" if spec.auth.is_none() => Some("without spec.auth"),
         "X509AuthenticationProvider.superUser"
             if client.is_none_or(|tls| tls.client_auth == ClientAuth::None) =>

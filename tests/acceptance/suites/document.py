@@ -16,6 +16,21 @@ NOTHING = ""
 APPLICATIONS = "\n## Applications\n"
 HEAD = """# What works with zk-server
 
+## Where clients get less than from Java
+| what a client meets | the Java server |
+|---|---|
+| `SystemError` for growth or watches when [memory](server.md#memory) or [disk](server.md#disk-space) is full | goes on until it fails |
+| A wait for a large request, or a closed connection if it is slow and [holds memory](limits.md#memory) that others need | buffers until its heap is full |
+| `MarshallingError` for a `multiRead` whose answer exceeds 16 MiB and `jute.maxbuffer` | builds the answer |
+| `AuthFailed` beyond 256 identities, or 64 KiB of them | has no limit |
+| A closed connection for a request beyond 64 KiB before its required login | sends an error first |
+| A closed connection if its member has a [slow disk](failures.md#slow-disks), or no quorum for [a third of the timeout](failures.md#leases) | answers reads until `syncLimit` |
+| No service from a member that [doubts its data](divergence.md#wrong-data), or while members [wait for a voter](data-directory.md#members-that-wait) | serves that data |
+| A resumption waits for [a write to disk](failures.md#held-connections), and a `sync` for a quorum | asks only the leader |
+
+[Deliberate differences](java.md#deliberate-differences) has the certificates and paths that this server refuses.
+
+## Suites
 Test suites that others wrote for Apache ZooKeeper, and programs for clients whose tests bring no server, run against the Java server and against
 `zk-server`, each in the same way. The Java server has the version of the row `zookeeper`. `make acceptance` runs the suites and writes this file;
 `ACCEPTANCE="--only kazoo --server ours" make acceptance` runs a part and replaces its rows only. A test that fails, with either server, is tried once

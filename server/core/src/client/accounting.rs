@@ -64,7 +64,7 @@ impl ClientConn {
         let arrival = if self.claimed.0 == 0 { Arrival::New } else { Arrival::Resumed };
         let name = tenant.as_ref().map(|tenant| tenant.name.clone()).unwrap_or_default();
         if !self.flow.join_tenant((tenant, version), has_logged_in.then_some(arrival), self.output.total()) {
-            self.refuse_session(CloseReason::TooManySessions(name.to_string()));
+            self.refuse(CloseReason::TooManySessions(name.to_string()), None);
         }
     }
 

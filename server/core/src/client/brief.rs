@@ -1,21 +1,19 @@
 //! Brief mode: the connection shares its thread with the core, so it stops before work whose time has no small bound.
 
-use bytes::Bytes;
-use zk_jute::{OpCode, Reader};
+use zk_jute::OpCode;
 
 use super::ClientConn;
 use super::conn::Brief;
 use super::fifo::Step;
 use super::frame::{Peeked, announced};
 use super::requests::is_write;
-use crate::watch::remove_conn;
-
-/// Children that a filtered list may visit.
-const CHILDREN_MAX: usize = 2_000;
 
 /// A long answer to these reads comes in pieces, so the output bounds their time.
 const fn is_brief_read(op: OpCode) -> bool {
-    matches!(op, OpCode::Exists | OpCode::GetData | OpCode::GetChildren | OpCode::GetChildren2)
+    matches!(
+        op,
+        OpCode::Exists | OpCode::GetData | OpCode::GetChildren | OpCode::GetChildren2 | OpCode::FilteredList
+    )
 }
 
 impl ClientConn {
@@ -38,14 +36,13 @@ impl ClientConn {
         self.brief == Brief::Stopped
             || self.closing().is_some()
             || self.departure.is_some()
+            || self.read_is_away()
             || self.output_full()
     }
 
-    /// Ends brief mode. This may take long. Call [`Self::drive`] next.
-    pub fn end_brief(&mut self) {
-        if std::mem::replace(&mut self.brief, Brief::Off) != Brief::Off && self.closing().is_some() {
-            remove_conn(&self.shared.watches, self.conn);
-        }
+    /// Ends brief mode. Call [`Self::drive`] next.
+    pub const fn end_brief(&mut self) {
+        self.brief = Brief::Off;
     }
 
     /// True if the first packet of `input` has to wait for the end of brief mode.
@@ -59,19 +56,9 @@ impl ClientConn {
     /// An incomplete packet is brief, because it causes no work yet.
     fn is_brief(&self, mut input: &[u8]) -> bool {
         let limit = self.config.request_allowance;
-        let Some(Peeked { op, body, .. }) = Peeked::next(&mut input, self.xids.width, limit) else {
+        let Some(Peeked { op, .. }) = Peeked::next(&mut input, self.xids.width, limit) else {
             return input.len() < size_of::<i32>() || announced(input, limit).is_some();
         };
-        match self.operation(op) {
-            Some(OpCode::FilteredList) => {
-                let path = Reader::new(Bytes::copy_from_slice(body)).string_required("path");
-                let tree = self.shared.tree.read();
-                path.ok()
-                    .and_then(|path| tree.node(&path))
-                    .is_none_or(|node| node.num_children() <= CHILDREN_MAX)
-            }
-            Some(op) => op == OpCode::Ping || is_brief_read(op) || is_write(op),
-            None => false,
-        }
+        self.operation(op).is_some_and(|op| op == OpCode::Ping || is_brief_read(op) || is_write(op))
     }
 }

@@ -32,6 +32,10 @@ pub enum CloseReason {
     AuthFailed(String),
     #[error("a request without one of the identities that enforce.auth.schemes asks for")]
     AuthRequired,
+    #[error(
+        "the password of user {0:?} has expired or is that of no chroot: give the application its present password"
+    )]
+    PasswordRefused(String),
     #[error("the client looks for the ensemble {0:?}, which is not this one")]
     WrongEnsemble(String),
     #[error("request type {0} is not supported")]
@@ -75,13 +79,9 @@ pub enum CloseReason {
     )]
     SlowReader,
     #[error(
-        "the client does not take its answer, and memory has no room for the old versions of znodes in it"
+        "the client sends its request or takes its answer too slowly, and other clients need that memory"
     )]
-    HoldsOldNodes,
-    #[error("the client does not take its large answer, and other answers wait for that memory")]
-    HoldsLargeAnswer,
-    #[error("the client stopped in the middle of a large request, and other requests wait for its memory")]
-    StalledRequest,
+    HoldsMemory,
     #[error("the memory for watches is full, so the client must set its watches at another server")]
     NoRoomForWatches,
     #[error("a connect request of {0} bytes is too long")]

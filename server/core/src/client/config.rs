@@ -25,7 +25,7 @@ pub struct ClientConfig {
     /// The same in bytes; one request more fits. A request keeps its own bytes, and those of the identities that a write
     /// carries to the leader.
     pub outstanding_bytes_max: usize,
-    /// Bytes of waiting requests that need no credit: see [`super::ClientConn::credit_wanted`].
+    /// Bytes of waiting requests that need no credit from the pool for requests.
     pub request_allowance: usize,
     /// Bytes of a `multiRead` in the dialect of ClickHouse Keeper, unless `jute.maxbuffer` is more. ClickHouse puts all
     /// reads of a query into one request.
@@ -36,8 +36,8 @@ pub struct ClientConfig {
     pub timing: Option<Timing>,
     pub limits: Arc<Limits>,
     pub passwords: SessionPasswords,
-    /// Whether the record of a chroot has this `digest` identity. The adapter knows their format.
-    pub is_chroot_login: fn(&DataTree, &str) -> bool,
+    /// The paths of the chroots whose records have this `digest` identity. The adapter knows their format.
+    pub chroots_of: fn(&DataTree, &str) -> Vec<String>,
     /// `jute.maxbuffer` is in here, with the switches for reads.
     pub rules: Rules,
 }
@@ -58,7 +58,7 @@ impl ClientConfig {
             timing: None,
             limits: Arc::default(),
             passwords: SessionPasswords::default(),
-            is_chroot_login: |_, _| false,
+            chroots_of: |_, _| Vec::new(),
             rules,
         }
     }

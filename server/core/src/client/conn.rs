@@ -1,7 +1,8 @@
 //! [`ClientConn`]: the state of one connection and the loop that drives it.
 
 use std::net::IpAddr;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
+use std::task::Waker;
 
 use bytes::BytesMut;
 use zk_jute::SessionId;
@@ -9,12 +10,16 @@ use zk_jute::keeper::Xids;
 use zk_jute::records::Id;
 use zk_jute::request::ConnectRequest;
 
+use super::chroots::Chroots;
 use super::departure::{Departure, Mobility};
 use super::fifo::Fifo;
 use super::flow::{FlowControl, Reading};
 use super::frame::{announced, take_frame};
+use super::long_work::LongWork;
+use super::long_work::NextRead;
 use super::meter::Meter;
 use super::output::Output;
+use super::pace::Pace;
 use super::stats::{ConnStats, Latencies, Tally};
 use super::unwritten::Unwritten;
 use super::xids::OpenXids;
@@ -24,10 +29,14 @@ use crate::input::{ClientCommand, ConnId};
 use crate::pipeline::auth::ip_id;
 use crate::sasl::SaslServer;
 use crate::time::{Instant, Now};
-use crate::watch::remove_conn;
 
 /// While a client waits for the server, its session is renewed this many times a timeout.
 const KEEP_ALIVES_PER_TIMEOUT: u64 = 4;
+
+/// The longest packet of a client that lacks a required login. A Kerberos ticket of Active Directory has up to 48 kB.
+const LOGIN_MAX: usize = 64 << 10;
+/// The work of one turn, in visited nodes: about a millisecond.
+const TURN_WORK: usize = 4096;
 
 /// Where a connection stands.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -81,12 +90,21 @@ pub struct ClientConn {
     pub(super) timeout_ms: i32,
     /// The address first, then what `auth` packets proved.
     pub(super) ids: Arc<[Id]>,
-    /// One of `ids` is that of a chroot's password, and the rules take that as a login.
-    pub(super) has_chroot_login: bool,
+    /// The chroots whose passwords are among `ids`, if the rules take those as logins.
+    pub(super) chroot_logins: Vec<String>,
+    pub(super) chroots: Chroots,
     pub(super) guest: super::limits::Guest,
     /// The client may log in with this.
     pub(super) sasl: Option<SaslServer>,
     pub(super) fifo: Fifo,
+    pub(super) next_read: NextRead,
+    pub(super) long_work: Option<Box<LongWork>>,
+    /// Of [`TURN_WORK`].
+    pub(super) turn_left: usize,
+    pub(super) waker: Waker,
+    pace: Pace,
+    /// The bytes that the last turn has left in the input.
+    input_left: usize,
     pub(super) output: Output,
     pub(super) unwritten: Unwritten,
     pub(super) commands: Vec<ClientCommand>,
@@ -97,7 +115,7 @@ pub struct ClientConn {
     pub(super) read_only: bool,
     pub(super) mobility: Mobility,
     pub(super) departure: Option<Box<Departure>>,
-    /// Set while the server ends a session that it has refused.
+    /// Set once the server has refused the client.
     pub(super) refusal: Option<Box<CloseReason>>,
     /// The client has been told of the extensions of ClickHouse Keeper.
     pub(super) speaks_keeper: bool,
@@ -127,7 +145,7 @@ impl ClientConn {
         Self {
             conn,
             peer_ip,
-            flow: FlowControl::new(&config),
+            flow: FlowControl::new(&config, &shared.requests),
             output: Output::new(config.output_max, &shared.backlog),
             unwritten: Unwritten::on(&shared.backlog),
             inbox: Arc::new(Inbox::on(&shared.backlog)),
@@ -139,10 +157,17 @@ impl ClientConn {
             session: SessionId(0),
             timeout_ms: 0,
             ids: Arc::from([ip_id(peer_ip)]),
-            has_chroot_login: false,
+            chroot_logins: Vec::new(),
+            chroots: Chroots::default(),
             guest: super::limits::Guest::No,
             sasl: None,
             fifo: Fifo::default(),
+            next_read: NextRead::Unseen,
+            long_work: None,
+            turn_left: TURN_WORK,
+            waker: Waker::noop().clone(),
+            pace: Pace::default(),
+            input_left: 0,
             commands: Vec::new(),
             input_ended: false,
             closing: None,
@@ -167,8 +192,20 @@ impl ClientConn {
         self.inbox.clone()
     }
 
-    /// Handles messages and `input` as far as the limits allow. The rest stays in `input`.
+    /// `waker` asks for [`Self::drive`] when memory is free or long work has ended.
+    pub fn set_waker(&mut self, waker: Waker) {
+        self.waker = waker;
+    }
+
+    /// True if the last turn has used up its work. [`Self::drive`] has to be called again, after other connections.
+    pub const fn has_more(&self) -> bool {
+        self.turn_left == 0
+    }
+
+    /// One turn: handles messages and `input` as far as the limits allow. The rest stays in `input`.
     pub fn drive(&mut self, now: Now, input: &mut BytesMut) {
+        self.turn_left = TURN_WORK;
+        self.pace.moved(input.len().saturating_sub(self.input_left));
         self.output.begin_round(self.config.output_max);
         self.check_dialect();
         self.check_lease(now);
@@ -184,7 +221,7 @@ impl ClientConn {
             self.advance(now);
             self.take_messages(now);
             self.pay(now);
-            if self.stops_at(input) || !self.takes_requests(input) {
+            if self.has_more() || self.stops_at(input) || !self.takes_requests(now, input) {
                 break;
             }
             if self.read_quickly(now, input) {
@@ -212,9 +249,18 @@ impl ClientConn {
         if self.brief == Brief::Off {
             self.depart(now);
         }
+        self.input_left = input.len();
+        self.end_turn(now);
+    }
+
+    fn end_turn(&mut self, now: Now) {
         self.output.end_round();
-        if self.output.is_oversized() {
-            self.unwritten.count_later(now.mono);
+        if !self.has_more() {
+            self.pace
+                .set_waiting(self.output_full() || self.admitted_len() > 0 && self.wants_input(), now.mono);
+            if !self.flow.waits_for_answer_memory() {
+                self.unwritten.reserved.withdraw();
+            }
         }
         let timeout_ms = self.silence_limit_ms();
         if self.flow.end_round(&self.fifo, &mut self.stats, now.mono, timeout_ms) {
@@ -229,20 +275,26 @@ impl ClientConn {
     }
 
     /// False if the next request has to wait.
-    fn takes_requests(&mut self, input: &[u8]) -> bool {
-        // Answers may have freed the memory that the request waits for.
-        let may_ask = self.flow.credit_wanted() > 0 || self.flow.reading(&self.fifo) == Reading::Requests;
-        if !self.has_room_for_request() || !may_ask {
+    fn takes_requests(&mut self, now: Now, input: &[u8]) -> bool {
+        let waited = self.flow.credit.waits();
+        if !self.has_room_for_request() || !waited && self.flow.reading(&self.fifo) != Reading::Requests {
+            self.flow.credit.stop_waiting();
             return false;
         }
         let Some((len, arrived)) = announced(input, self.packet_max()) else { return true };
-        let waited = self.flow.credit_wanted() > 0;
-        let admitted = self.flow.admits(len, arrived, &self.fifo);
-        // A client without a session must not take the memory of those that have one.
-        if !admitted && self.phase == Phase::Handshake {
+        // A client without a session or without its login must not take the memory of the others.
+        if self.phase == Phase::Handshake && len > self.config.request_allowance {
             self.close(CloseReason::LongConnectRequest(len));
+            return false;
         }
-        admitted && (!waited || self.flow.reading(&self.fifo) == Reading::Requests)
+        if !self.is_admitted() {
+            if len > LOGIN_MAX {
+                self.refuse(self.missing_login(), None);
+            }
+            return len <= LOGIN_MAX;
+        }
+        self.flow.credit.admits((len, arrived), self.fifo.bytes(), now.mono, &self.waker)
+            && (!waited || self.flow.reading(&self.fifo) == Reading::Requests)
     }
 
     /// Answers the pings behind requests that stay in `input`. `taken` bytes have left it since the last call.
@@ -263,24 +315,9 @@ impl ClientConn {
         self.flow.heard_ahead().is_some()
     }
 
-    /// Bytes of the budget for all requests that this connection needs before it reads on, or 0.
-    pub fn credit_wanted(&self) -> usize {
-        if self.closing.is_none() { self.flow.credit_wanted() } else { 0 }
-    }
-
-    /// Gives the connection what [`Self::credit_wanted`] asked for. Call [`Self::drive`] next.
-    pub const fn grant_credit(&mut self, bytes: usize) {
-        self.flow.grant_credit(bytes);
-    }
-
-    /// Takes back the credit that the connection no longer needs.
-    pub fn take_spare_credit(&mut self) -> usize {
-        self.flow.take_spare_credit(&self.fifo)
-    }
-
     /// The length of the request that may be received to its end, or 0.
     pub const fn admitted_len(&self) -> usize {
-        self.flow.admitted_len()
+        self.flow.credit.admitted()
     }
 
     /// True while a request waits because too many are at the core: [`Self::drive`] is to be called once
@@ -307,7 +344,7 @@ impl ClientConn {
             && !matches!(self.phase, Phase::Connecting { .. })
             && self.connect_request.is_none()
             && self.fifo.len() < self.config.outstanding_max
-            && self.fifo.bytes() < self.config.outstanding_bytes_max
+            && self.fifo.bytes_behind_first() < self.config.outstanding_bytes_max
             && !self.output_full()
     }
 
@@ -322,7 +359,7 @@ impl ClientConn {
     /// If `sent` exceeds the output.
     pub fn consume_output(&mut self, sent: usize) {
         self.output.consume(sent, self.unwritten.is_some());
-        self.unwritten.stalled_since.take_if(|_| sent > 0);
+        self.pace.moved(sent);
     }
 
     /// What to pass to the core, in this order.
@@ -336,7 +373,7 @@ impl ClientConn {
     }
 
     /// Ends the connection: nothing is read, carried out or taken from the inbox any more. Its watches go at once, or
-    /// when brief mode ends. The session lives on unless it was closed.
+    /// as long work. The session lives on unless it was closed.
     pub fn close(&mut self, reason: CloseReason) {
         if self.closing.is_some() {
             return;
@@ -346,8 +383,10 @@ impl ClientConn {
         self.fifo.clear();
         self.unwritten.clear();
         self.flow.close();
-        if self.brief == Brief::Off {
-            remove_conn(&self.shared.watches, self.conn);
+        // First, because a read that is away may still set watches.
+        self.next_read = NextRead::Unseen;
+        if !self.shared.watches.lock().remove_some(self.conn) {
+            self.hand_over(Weak::new());
         }
         if self.core_knows {
             self.commands.push(ClientCommand::Disconnected);
@@ -375,7 +414,7 @@ impl ClientConn {
         let silent = self.heard().plus_ms(self.silence_limit_ms());
         let deadline = if self.client_waits() { silent.min(self.keep_alive_at()) } else { silent };
         let flow = self.flow.next_deadline(self.fifo.next_needs_lease() || self.connect_request.is_some());
-        let others = [self.unwritten.look_at, self.lease_deadline(), flow, self.departure_deadline()];
+        let others = [self.pace.deadline(), self.lease_deadline(), flow, self.departure_deadline()];
         self.closing.is_none().then(|| others.into_iter().flatten().fold(deadline, Instant::min))
     }
 
@@ -396,8 +435,8 @@ impl ClientConn {
             self.last_heard = now.mono;
             self.touch(now);
         }
-        if self.unwritten.look_at.take_if(|look| *look <= now.mono).is_some() {
-            self.leave_if_hoarding(now);
+        if let Some(is_slow) = self.pace.look(now.mono) {
+            self.leave_if_hoarding(now, is_slow);
         }
         let patience = self.silence_limit_ms();
         if self.closing.is_some() || now.mono < self.heard().plus_ms(patience) {
@@ -409,22 +448,15 @@ impl ClientConn {
         });
     }
 
-    /// Closes the connection if it holds memory that others need, and does not take its answer.
-    fn leave_if_hoarding(&mut self, now: Now) {
-        let (held, backlog) = (self.unwritten.count(&self.shared, now.mono), &self.shared.backlog);
-        let heard = self.last_heard.max(*self.unwritten.stalled_since.get_or_insert(now.mono));
-        if backlog.evicts(held, now.mono.ms_since(heard)) {
-            self.close(CloseReason::HoldsOldNodes);
-        } else if backlog.evicts_built(
-            self.unwritten.has_reserved(),
-            self.output.is_oversized(),
-            heard,
-            now.mono,
-        ) {
+    /// Closes the connection of a slow client if it holds memory that others need.
+    fn leave_if_hoarding(&mut self, now: Now, is_slow: bool) {
+        let old_nodes = self.unwritten.count(&self.shared, now.mono);
+        let held = old_nodes + if is_slow { self.output.excess() } else { 0 };
+        let is_missed =
+            || self.flow.credit.is_missed(now.mono) || self.unwritten.reserved.is_missed(now.mono);
+        if self.shared.backlog.evicts(held, is_slow) || is_slow && is_missed() {
             self.output.consume(self.output.unsent().len(), false);
-            self.close(CloseReason::HoldsLargeAnswer);
-        } else if self.unwritten.has_reserved() || self.output.is_oversized() {
-            self.unwritten.count_later(now.mono);
+            self.close(CloseReason::HoldsMemory);
         }
     }
 

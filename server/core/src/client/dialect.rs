@@ -5,6 +5,8 @@ use zk_jute::records::Stat;
 use zk_jute::request::{Request, Response};
 use zk_jute::{OpCode, keeper};
 
+use super::fifo::Read;
+use super::frame::decode;
 use super::{ClientConn, CloseReason};
 use crate::Shared;
 use crate::config::Rules;
@@ -66,7 +68,10 @@ impl ClientConn {
     }
 
     /// Answers a `getData` of a node that describes this server. `None` if the tree has to answer.
-    pub(super) fn read_keeper_node(&mut self, request: &Request) -> Option<Response> {
+    pub(super) fn read_keeper_node(&mut self, read: &Read) -> Option<Response> {
+        let is_below_root =
+            |body: &&Bytes| body.get(4..).is_some_and(|path| path.starts_with(keeper::ROOT.as_bytes()));
+        let request = &decode(read.op, read.body.as_ref().ok().filter(is_below_root)?.clone()).ok()?;
         let Request::GetData { path, watch: false } = request else { return None };
         let (shared, rules) = (&self.shared, &self.config.rules);
         let data: Bytes = match &**path {

@@ -38,7 +38,7 @@ pub(super) struct Ready {
 }
 
 /// A read that waits, or is about to be carried out.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Read {
     pub xid: i32,
     pub op: OpCode,
@@ -119,6 +119,16 @@ impl Fifo {
     /// Bytes of all requests here, those at the core among them.
     pub(super) const fn bytes(&self) -> usize {
         self.bytes
+    }
+
+    /// The same without the read whose turn has come. If that alone could fill the queue, no ping would be read while it waits.
+    pub(super) fn bytes_behind_first(&self) -> usize {
+        self.bytes
+            - self
+                .items
+                .front()
+                .filter(|_| self.next_read().is_some())
+                .map_or(0, |(received, _)| received.bytes)
     }
 
     /// Bytes of large requests.

@@ -90,7 +90,7 @@ impl ClientConn {
             self.core_knows = true;
             self.commands.push(ClientCommand::Reattach { session, timeout_ms: self.timeout_ms });
         } else {
-            self.refuse(request.read_only);
+            self.say_expired(request.read_only);
             return Err(CloseReason::WrongPassword(session));
         }
         if self.mobility != Mobility::Fixed && !self.read_only {
@@ -131,19 +131,20 @@ impl ClientConn {
             let zxid = self.shared.tree.read().last_processed();
             self.stats.answered(OpCode::CreateSession as i32, 0, zxid.0, asked, now);
         }
+        self.confirm_resumption();
         let password = Bytes::copy_from_slice(&self.config.passwords.give(session));
         self.respond(timeout_ms, session, password, read_only);
     }
 
     pub(super) fn on_session_invalid(&mut self) {
         if let Phase::Connecting { read_only, .. } = self.phase {
-            self.refuse(read_only);
+            self.say_expired(read_only);
         }
         self.close(CloseReason::SessionInvalid(self.session));
     }
 
     /// Answers with zeros, which tell the client that its session has expired.
-    fn refuse(&mut self, read_only: Option<bool>) {
+    fn say_expired(&mut self, read_only: Option<bool>) {
         self.respond(0, SessionId(0), NO_PASSWORD, read_only);
     }
 

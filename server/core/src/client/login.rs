@@ -1,21 +1,27 @@
-//! Identities that do not come in `auth` packets: those of the connection itself, and SASL (upstream
-//! `ZooKeeperServer.processSasl`).
+//! Whom the server admits and how it refuses a client, and the identities that do not come in `auth` packets: those of the
+//! connection itself, and SASL (upstream `ZooKeeperServer.processSasl`).
 
 use bytes::Bytes;
 use zk_jute::records::Id;
 use zk_jute::request::Request;
-use zk_jute::{ErrorCode, OpCode, Writer};
+use zk_jute::{ErrorCode, OpCode, Writer, Zxid};
 
+use super::chroots::Chroots;
 use super::fifo::{Ready, Received};
 use super::frame::decode;
 use super::requests::ready;
 use super::{ClientConn, CloseReason};
+use crate::input::ClientCommand;
 use crate::pipeline::auth::{CHROOT_SCHEME, Refusal, sasl_ids, suffices};
 use crate::sasl::{Answer, SaslServer};
 use crate::shared::Service;
 
 /// The xid of the `sync` of [`ClientConn::catch_up_for_login`]. Its answer stays here.
 pub(super) const LOGIN_XID: i32 = i32::MIN + 3;
+/// The same for the `closeSession` of [`ClientConn::refuse`].
+const REFUSAL_XID: i32 = i32::MIN + 2;
+/// Characters of a user name in the log.
+const USER_MAX: usize = 64;
 
 impl ClientConn {
     /// The connection proves who its client is. To be called before anything is read from it.
@@ -28,18 +34,76 @@ impl ClientConn {
 
     /// True if the client has a login that the rules require.
     pub(super) fn is_admitted(&self) -> bool {
-        self.has_chroot_login || suffices(&self.ids, &self.config.rules)
+        !self.chroot_logins.is_empty() || suffices(&self.ids, &self.config.rules)
     }
 
     /// Any client can claim a `digest` identity, so only one that a record has counts. Call it after a login or a change of the records.
     pub(super) fn check_chroot_login(&mut self) {
-        let mut digests = self.ids.iter().filter(|id| &*id.scheme == "digest").peekable();
-        if self.accepts_chroot_logins()
-            && digests.peek().is_some()
-            && self.shared.service() != Service::Nothing
-        {
-            let tree = self.shared.tree.read().clone();
-            self.has_chroot_login = digests.any(|id| (self.config.is_chroot_login)(&tree, &id.id));
+        if !self.accepts_chroot_logins() || self.digests().next().is_none() {
+            return;
+        }
+        let tree = self.shared.tree.read().clone();
+        // The member may have released its tree.
+        if self.shared.service() == Service::Nothing || tree.last_processed() == Zxid::ZERO {
+            return;
+        }
+        let paths = self.digests().flat_map(|id| (self.config.chroots_of)(&tree, id)).collect();
+        let (was_admitted, before) = (self.is_admitted(), std::mem::replace(&mut self.chroot_logins, paths));
+        let has_lost_one = before.iter().any(|path| !self.chroot_logins.contains(path));
+        // A confined client may have watches in the chroot that it has lost.
+        if has_lost_one && (!self.is_admitted() || self.chroots.0.is_some()) {
+            return self.refuse(self.missing_login(), None);
+        }
+        let is_super = self.ids.iter().any(|id| &*id.scheme == "super");
+        let is_confined = self.config.rules.enforce_chroots && !self.chroot_logins.is_empty() && !is_super;
+        self.chroots = Chroots(is_confined.then(|| self.chroot_logins[..].into()));
+        if !was_admitted {
+            self.confirm_resumption();
+        }
+    }
+
+    fn digests(&self) -> impl Iterator<Item = &str> {
+        self.ids.iter().filter(|id| &*id.scheme == "digest").map(|id| &*id.id)
+    }
+
+    pub(super) fn missing_login(&self) -> CloseReason {
+        let user = self
+            .digests()
+            .next()
+            .filter(|_| self.accepts_chroot_logins())
+            .and_then(|id| id.split(':').next());
+        user.map_or(CloseReason::AuthRequired, |user| {
+            CloseReason::PasswordRefused(user.chars().take(USER_MAX).collect())
+        })
+    }
+
+    /// Each refusal of a client comes here. The client gets no more events, and this connection renews its session no more. The
+    /// connection ends after `last`.
+    ///
+    /// The session then expires, so the client hears of the refusal before it loses its locks. A stranger who resumes the session of
+    /// another client does not end it.
+    pub(super) fn refuse(&mut self, reason: CloseReason, last: Option<(Received, Ready)>) {
+        (self.refusal, self.input_ended) = (Some(Box::new(reason.clone())), true);
+        match last {
+            Some((received, reply)) => self.answer(received, Ready { then_close: Some(reason), ..reply }),
+            // This client has its login, and its next connection would be admitted as one that resumes.
+            None if matches!(reason, CloseReason::TooManySessions(_)) && self.session().is_some() => {
+                self.send_own(REFUSAL_XID, OpCode::CloseSession, Bytes::new());
+            }
+            None => self.close(reason),
+        }
+    }
+
+    pub(super) fn renew_session(&mut self) {
+        if let Some(session) = self.session().filter(|_| self.is_admitted() && self.refusal.is_none()) {
+            self.commands.push(ClientCommand::Touch { session, timeout_ms: self.timeout_ms });
+        }
+    }
+
+    /// Call it when the client may have become admitted: see [`crate::session::SessionTracker::resume_before_login`].
+    pub(super) fn confirm_resumption(&mut self) {
+        if !self.config.rules.required_schemes.is_empty() {
+            self.renew_session();
         }
     }
 
@@ -89,13 +153,9 @@ impl ClientConn {
         if rules.allow_sasl_failed && !required {
             return self.answer_token(received, xid, None);
         }
-        self.input_ended = true;
         let code = if required { ErrorCode::SessionClosedRequireAuth } else { ErrorCode::AuthFailed };
-        let then_close = Some(CloseReason::AuthFailed(format!("sasl: {why}")));
-        self.answer(
-            received,
-            Ready { body: token_of(None), then_close, ..ready(xid, OpCode::Sasl as i32, 0, code) },
-        );
+        let reply = Ready { body: token_of(None), ..ready(xid, OpCode::Sasl as i32, 0, code) };
+        self.refuse(CloseReason::AuthFailed(format!("sasl: {why}")), Some((received, reply)));
     }
 
     fn answer_token(&mut self, received: Received, xid: i32, token: Option<&[u8]>) {

@@ -7,12 +7,13 @@
 //! - a watch event comes before any reply that saw its change and after any that did not.
 //!
 //! Reads run here, on the shared tree, as soon as this connection's earlier writes are answered. Only a plain read
-//! between two open writes goes to the core.
+//! between two open writes goes to the core, and a long one to another thread.
 //!
 //! The other modules of the crate do not import this folder.
 
 mod accounting;
 mod brief;
+mod chroots;
 mod close;
 mod config;
 mod conn;
@@ -27,10 +28,13 @@ mod inbox;
 mod lease;
 mod limits;
 mod login;
+mod long_work;
 mod meter;
 mod moving;
 mod output;
+mod pace;
 mod quick_reads;
+mod reads;
 mod replies;
 mod requests;
 mod stats;
@@ -41,13 +45,13 @@ pub use close::CloseReason;
 pub use config::{ClientConfig, OUTSTANDING_BYTES_MAX};
 pub use conn::{ClientConn, Outstanding};
 pub use dialect::{keeper_features, why_no_keeper_features};
-pub use flow::CREDIT_LEAST;
 pub use frame::{FOUR_LETTER_WORDS, is_four_letter_word};
 pub use inbox::Inbox;
 pub use limits::{
     ConnectionRules, ConnectionThrottle, LargeRequests, Limits, RequestRules, RequestThrottle, Tenant,
     TenantCounts, TenantLimits, TenantSpec, Tenants, Weights,
 };
+pub use long_work::LongWork;
 pub use meter::Metered;
 pub use stats::{ConnInfo, EnsembleClaims, Latencies, Sizes, Tally};
 

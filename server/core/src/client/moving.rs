@@ -20,6 +20,8 @@ use crate::watch::Arriving;
 const REQUEST_HEAD: usize = 16;
 /// Bytes of a watch in that request, beside its path.
 const WATCH_LEAST: usize = 6;
+/// The kinds of a watch that `exists` or `getData` has set.
+const ONCE_FOR_DATA: u8 = 1;
 
 impl ClientConn {
     /// Ends the connection so that its client goes to another member. A proxy gets a farewell, once no write of the connection
@@ -54,12 +56,12 @@ impl ClientConn {
     }
 
     pub(super) fn departure_deadline(&self) -> Option<Instant> {
-        self.departure.as_ref().filter(|_| !self.output_full())?.until
+        self.departure.as_ref().filter(|_| !self.output_full() && !self.read_is_away())?.until
     }
 
     /// Takes the next steps of a departure, as far as the output has room.
     pub(super) fn depart(&mut self, now: Now) {
-        let is_due = self.closing().is_none() && !self.output_full();
+        let is_due = self.closing().is_none() && !self.output_full() && !self.read_is_away();
         let Some(mut departure) = self.departure.take_if(|_| is_due) else { return };
         if departure.listed.is_none() {
             let has_open_write = self.fifo.sent() > 0 && !departure.is_released;
@@ -114,13 +116,18 @@ impl ClientConn {
     pub(super) fn resume_watches(&mut self, now: Now, since: Instant, xid: i32, body: Bytes) {
         let mut reader = Reader::new(body);
         let arriving = reader.i64().and_then(|left_at| {
-            let list = Watch::decode_list(&mut reader)?;
-            let watches = list.strip_prefix(&[Watch::keeper_dialect()]);
-            self.speaks_keeper |= watches.is_some();
-            let watches = watches.unwrap_or(&list);
+            let mut watches = Watch::decode_list(&mut reader)?;
+            if watches.first() == Some(&Watch::keeper_dialect()) {
+                self.speaks_keeper = true;
+                watches.remove(0);
+            }
+            watches.retain(|Watch { path, kinds }| {
+                self.chroots.contains(path) || *kinds == ONCE_FOR_DATA && self.chroots.shows(path)
+            });
+            self.turn_left = self.turn_left.saturating_sub(watches.len());
             Ok((
                 Zxid(left_at),
-                Arriving::new(self.conn, self.session, &self.ids, &self.config.rules, watches),
+                Arriving::new(self.conn, self.session, &self.ids, &self.config.rules, &watches),
             ))
         });
         let tree = self.shared.tree.read();

@@ -41,9 +41,9 @@ impl Output {
         self.bytes.len() - self.sent >= self.most
     }
 
-    /// True if one large packet, such as the answer to a long `multi`, has taken the buffer far beyond its bound.
-    pub(super) const fn is_oversized(&self) -> bool {
-        self.bytes.len() - self.sent > 2 * self.most + KEPT
+    /// The bytes by which one large packet, such as the answer to a long `multi`, has taken the buffer far beyond its bound.
+    pub(super) const fn excess(&self) -> usize {
+        (self.bytes.len() - self.sent).saturating_sub(2 * self.most + KEPT)
     }
 
     /// Begins a round of answers, with `most` bytes if the backlog has room.

@@ -42,15 +42,16 @@ impl ClientConn {
         }
         let (reads, mut taken) = (reads.take(self.flow.at_once().min(AT_ONCE)), 0);
         for ((Peeked { len, xid, op, body }, read), node) in tree.with_nodes(reads, |(_, read)| read.path) {
-            let found = PlainRead::check(node, &tree, &self.ids, &self.config.rules);
             if self.output_full()
                 || self.flow.large_bytes(len) > 0
-                || found.is_ok_and(|node| read.is_large(node))
+                || node.is_some_and(|node| !read.is_quick(node, &tree))
+                || !self.chroots.contains(read.path)
             {
                 break;
             }
             let xid = self.xids.open(xid);
-            match found {
+            self.turn_left = self.turn_left.saturating_sub(1);
+            match PlainRead::check(node, &tree, &self.ids, &self.config.rules) {
                 Ok(node) => {
                     let bytes =
                         self.reply(now, now.mono, (xid, op), zxid.0, (0, 0), |w| read.encode(node, w));

@@ -3,30 +3,18 @@
 
 use std::sync::atomic::Ordering;
 
-use bytes::Bytes;
-use zk_jute::request::{MultiResult, ReplyHeader, Request, Response, WatcherEvent, xid};
+use zk_jute::request::{MultiResult, ReplyHeader, Response, WatcherEvent, xid};
 use zk_jute::{ErrorCode, OpCode, Writer, Zxid};
 
-use super::departure::Mobility;
-use super::fifo::{Read, Step};
-use super::frame::decode;
+use super::fifo::Step;
 use super::login::LOGIN_XID;
 use super::requests::NO_ZXID;
 use super::unwritten::Reply;
 use super::{ClientConn, CloseReason};
 use crate::effect::ClientMessage;
 use crate::input::ClientCommand;
-use crate::shared::Service;
 use crate::time::{Instant, Now};
-use crate::tree::{
-    Answer, Pieces, PlainRead, ReadContext, ReadReply, has_large_answer, memory_for_read,
-    process_keeper_read, process_read,
-};
-
-/// A longer `multiRead` in the dialect of ClickHouse Keeper counts as large, and is not decoded for that question.
-const SHORT_MULTI_READ: usize = 4 << 10;
-/// The longest body that a packet can have.
-const BODY_MAX: usize = i32::MAX as usize - 20;
+use crate::tree::{Answer, Pieces, PlainRead};
 
 impl ClientConn {
     /// Carries out requests in order, until a write is next or the output is full.
@@ -46,17 +34,11 @@ impl ClientConn {
 
     fn carry_out(&mut self, now: Now) {
         while !self.output_full()
-            && !self.withholds_reads()
-            && !self.next_read_waits(now)
+            && !self.next_step_waits(now)
             && let Some((since, step)) = self.fifo.pop_local()
         {
             match step {
-                Step::Read(read) => {
-                    self.read(now, since, read);
-                    if !self.unwritten.is_some() {
-                        self.unwritten.reserved = None;
-                    }
-                }
+                Step::Read(read) => self.read(now, since, read),
                 Step::Ping => self.ping(now, since),
                 Step::ResumeWatches { xid, body } => self.resume_watches(now, since, xid, body),
                 Step::Ready(ready) => {
@@ -78,12 +60,12 @@ impl ClientConn {
     /// Sends held writes to the core as far as the limits allow. True if one was refused, whose answer may be next.
     fn release(&mut self, now: Now) -> bool {
         let may_pass = !self.output_full() && !self.shared.backlog.is_tight();
-        let Self { fifo, flow, stats, commands, shared, .. } = self;
+        let Self { fifo, flow, stats, commands, shared, chroots, .. } = self;
         let mut tree = None;
         let passes = |read: PlainRead<'_>| {
             let tree = tree.get_or_insert_with(|| shared.tree.read());
             let node = tree.node(read.path);
-            (may_pass && !node.is_some_and(|node| read.is_large(node)))
+            (may_pass && chroots.contains(read.path) && node.is_none_or(|node| read.is_quick(node, tree)))
                 .then(|| node.map_or(0, |node| read.data_len(node)))
         };
         flow.give_back(fifo);
@@ -94,71 +76,6 @@ impl ClientConn {
     /// True if no read and no ping may be answered now.
     pub(super) fn withholds_reads(&self) -> bool {
         self.flow.lacks_lease() || self.departure.as_ref().is_some_and(|departure| departure.is_final())
-    }
-
-    /// Reserves the memory for the answer to the next read. True if it has to wait, because other answers have taken that.
-    fn next_read_waits(&mut self, now: Now) -> bool {
-        let Some(Read { op, body: Ok(body), .. }) = self.fifo.next_read() else { return false };
-        let is_large = |body: &Bytes| {
-            *op == OpCode::KeeperMultiRead && body.len() > SHORT_MULTI_READ
-                || decode(*op, body.clone())
-                    .is_ok_and(|request| has_large_answer(&self.shared.tree.read(), &request))
-        };
-        let needed = memory_for_read(&self.shared, &self.config.rules, self.session, *op, body);
-        let mut waits = self.shared.backlog.is_full() && (needed > 0 || is_large(body));
-        if needed > 0 && !waits {
-            self.unwritten.reserved = self.shared.backlog.reserve(needed, now.mono);
-            waits = self.unwritten.reserved.is_none();
-        }
-        if waits {
-            self.flow.wait_for_answer_memory(now.mono);
-        }
-        waits
-    }
-
-    fn read(&mut self, now: Now, since: Instant, read: Read) {
-        let Read { xid, op, body, ids } = read;
-        let request =
-            body.clone().and_then(|body| if op.is_keepers() { Ok(None) } else { decode(op, body).map(Some) });
-        let made_up = request.iter().flatten().find_map(|request| self.read_keeper_node(request));
-        let rules = &self.config.rules;
-        // With the addresses, Curator would leave its proxy.
-        let sees_client_addresses = rules.announce_client_addresses && self.mobility == Mobility::Fixed;
-        let context =
-            ReadContext { conn: self.conn, session: self.session, ids: &ids, rules, sees_client_addresses };
-        let at_once =
-            |result| ReadReply { zxid: self.shared.tree.read().last_processed(), result, events: Vec::new() };
-        let ReadReply { zxid, result, events: missed } = match (&request, made_up) {
-            (_, Some(response)) => at_once(Ok(Answer::Whole(response))),
-            (Ok(Some(request)), None) => process_read(&self.shared, context, request),
-            (Ok(None), None) => process_keeper_read(&self.shared, context, op, body.unwrap_or_default()),
-            (Err(code), None) => at_once(Err(*code)),
-        };
-        // The member may have released its tree since the request came.
-        if zxid == Zxid::ZERO && self.shared.service() == Service::Nothing {
-            return self.close(CloseReason::NotServing);
-        }
-        let result = match result {
-            // Clients ignore the error of this request, and would wait for their events for ever.
-            Err(ErrorCode::SystemError) if matches!(op, OpCode::SetWatches | OpCode::SetWatches2) => {
-                return self.close(CloseReason::NoRoomForWatches);
-            }
-            Ok(Answer::InPieces(pieces)) if pieces.encoded_len() > BODY_MAX => {
-                Err(ErrorCode::MarshallingError)
-            }
-            other => other,
-        };
-        let path = match request.ok().flatten() {
-            Some(
-                Request::GetData { path, .. }
-                | Request::Exists { path, .. }
-                | Request::GetChildren { path, .. }
-                | Request::GetChildren2 { path, .. },
-            ) => Some(path),
-            _ => None,
-        };
-        let (missed, result) = (missed.into_iter(), result.map_err(|code| code as i32));
-        self.write_reply(now, Reply { since, xid, op: op as i32, zxid, missed, path, result });
     }
 
     /// A ping tells how far this server is, but only if no reply of this connection is due before that point.
@@ -182,7 +99,7 @@ impl ClientConn {
         if let Some(reply) = self.unwritten.reply.take() {
             self.write_reply(now, *reply);
         } else {
-            self.write_body(now);
+            self.write_body();
         }
         if !self.unwritten.is_some() {
             self.unwritten.clear();
@@ -194,7 +111,6 @@ impl ClientConn {
     pub(super) fn write_reply(&mut self, now: Now, mut reply: Reply) {
         loop {
             if self.output_full() {
-                self.unwritten.count_later(now.mono);
                 self.unwritten.reply = Some(Box::new(reply));
                 return;
             }
@@ -221,7 +137,7 @@ impl ClientConn {
             Ok(Answer::InPieces(pieces)) => {
                 let bytes = self.reply(now, since, (xid, op), zxid.0, (0, pieces.encoded_len()), |_| {});
                 self.unwritten.body = Some(pieces);
-                self.write_body(now);
+                self.write_body();
                 bytes
             }
             Err(code) => {
@@ -234,12 +150,9 @@ impl ClientConn {
         }
     }
 
-    fn write_body(&mut self, now: Now) {
+    fn write_body(&mut self) {
         let output = &mut self.output;
         self.unwritten.body.take_if(|body| output.fill(|bytes, until| body.encode(bytes, until)));
-        if self.unwritten.body.is_some() {
-            self.unwritten.count_later(now.mono);
-        }
     }
 
     fn write_burst(&mut self) {
@@ -257,6 +170,7 @@ impl ClientConn {
             && !self.output_full()
             && !self.inbox.is_empty()
             && !self.has_listed_watches()
+            && !self.read_is_away()
         {
             // The answer to a write must not overtake a read or a ping that waits for the lease.
             let blocked = self.withholds_reads() && self.fifo.next_needs_lease();
@@ -291,6 +205,7 @@ impl ClientConn {
                 }
                 self.on_reply(now, xid, zxid, err, &response);
             }
+            ClientMessage::Event { .. } | ClientMessage::Burst { .. } if self.refusal.is_some() => {}
             ClientMessage::Event { zxid, event } => self.event(zxid.0, &event),
             ClientMessage::Burst { zxid, events } => {
                 self.unwritten.burst = Some((zxid, events));
@@ -326,7 +241,7 @@ impl ClientConn {
                 response.encode(w);
             }
         });
-        self.write_body(now);
+        self.write_body();
         if let Some(read) = read.as_ref().and_then(|body| PlainRead::parse(op, body)).filter(|_| err == 0) {
             self.stats.read(read.path, bytes);
         }
@@ -354,8 +269,9 @@ impl ClientConn {
         (err, more): (i32, usize),
         body: impl FnOnce(&mut Writer<'_>),
     ) -> usize {
-        // A zxid of 0 or -1 says nothing and stays.
-        let zxid = if zxid > 0 { zxid.max(self.last_zxid) } else { zxid };
+        // A zxid of 0 or -1 says nothing and stays. A refused client has missed events, and must be able to ask for them.
+        let seen = if self.refusal.is_some() { self.last_zxid } else { zxid.max(self.last_zxid) };
+        let zxid = if zxid > 0 { seen } else { zxid };
         self.last_zxid = self.last_zxid.max(zxid);
         let bytes = self.output.put_frame(more, |w| {
             ReplyHeader { xid: self.xids.begin_reply(xid, w), zxid, err }.encode(w);

@@ -28,8 +28,9 @@ const MAX_ID_BYTES: usize = 64 << 10;
 /// Bodies below this are copied out of the buffer they came in, which is no smaller: a slice of it would hold all of it for
 /// as long as the request waits or its transaction is in memory.
 const COPIED_BELOW: usize = 64 << 10;
-/// The xid of the `closeSession` for a refused session. Its answer stays here.
-const REFUSAL_XID: i32 = i32::MIN + 2;
+/// The work of a login, and the bytes of a write that are as much work as a visited node.
+const LOGIN_WORK: usize = 256;
+const BYTES_AS_WORK: usize = 256;
 /// zxid of what belongs to no transaction.
 pub(super) const NO_ZXID: i64 = -1;
 
@@ -119,10 +120,15 @@ impl ClientConn {
         }
         let received =
             Received { at: now.mono, bytes: frame.len(), large: self.flow.large_bytes(frame.len()) };
-        if !self.is_admitted() && ![OpCode::Auth as i32, OpCode::Sasl as i32].contains(&op) {
-            self.input_ended = true;
+        let is_login = [OpCode::Auth as i32, OpCode::Sasl as i32].contains(&op);
+        self.turn_left = self.turn_left.saturating_sub(if is_login {
+            LOGIN_WORK
+        } else {
+            1 + frame.len() / BYTES_AS_WORK
+        });
+        if !self.is_admitted() && !is_login {
             let reply = ready(xid, op, 0, ErrorCode::SessionClosedRequireAuth);
-            return self.answer(received, Ready { then_close: Some(CloseReason::AuthRequired), ..reply });
+            return self.refuse(self.missing_login(), Some((received, reply)));
         }
         let (body, known) = (reader.rest(), self.operation(op));
         if !self.visit(op, &body) {
@@ -131,7 +137,7 @@ impl ClientConn {
         self.count_request(op, &body, frame.len());
         // Only the dialect of ClickHouse Keeper lets such a packet come this far.
         if frame.len() > self.config.rules.max_buffer && known != Some(OpCode::KeeperMultiRead) {
-            return self.answer(received, too_long(xid, op, body));
+            return self.answer(received, failed(xid, op, body, (0, ErrorCode::BadArguments)));
         }
         let other = if op == RESUME_WATCHES { Kind::ResumeWatches } else { Kind::Unimplemented };
         match known.map_or(other, Kind::of) {
@@ -165,22 +171,13 @@ impl ClientConn {
     }
 
     /// A client gives up a server that answers nothing for two thirds of its timeout. So a ping does not wait behind a request that
-    /// is already late. A standalone server has no lease, which would show that it can still answer that request.
+    /// is already late. A standalone server has no lease, which would show that it can still answer a write.
     fn ping_overtakes(&self, now: Now) -> bool {
         let is_late = |since| now.mono.ms_since(since) >= self.longest_wait_ms() / 2;
-        self.config.timing.is_some()
+        (self.config.timing.is_some() || self.fifo.next_read().is_some())
             && self.fifo.oldest().is_some_and(is_late)
             && self.flow.answers_pings(&self.fifo)
             && !self.output_full()
-    }
-
-    /// Ends the session, and then the connection. Otherwise the client would renew the session with each attempt, and keep its locks.
-    pub(super) fn refuse_session(&mut self, reason: CloseReason) {
-        if self.session().is_none() {
-            return self.close(reason);
-        }
-        (self.refusal, self.input_ended) = (Some(Box::new(reason)), true);
-        self.send_own(REFUSAL_XID, OpCode::CloseSession, Bytes::new());
     }
 
     /// Sends a request in the name of the client, which must not get the answer.
@@ -205,6 +202,9 @@ impl ClientConn {
         if self.read_only && op != OpCode::CloseSession {
             return self.on_read(received, xid, op, Err(ErrorCode::NotReadOnly));
         }
+        if let Err(failure) = self.chroots.check(op, &body) {
+            return self.answer(received, failed(xid, op as i32, body, failure));
+        }
         if self.config.rules.eager_acl_check
             && let Err(code) = eager::check(&self.shared, &self.config.rules, &self.ids, op, &body)
         {
@@ -222,10 +222,9 @@ impl ClientConn {
     /// New identities count for everything behind this packet; the reply takes its turn.
     fn on_auth(&mut self, received: Received, xid: i32, body: Bytes) {
         let op = OpCode::Auth as i32;
+        let failure = Some((received, ready(xid, op, 0, ErrorCode::AuthFailed)));
         let Ok(Request::Auth { scheme, auth, .. }) = decode(OpCode::Auth, body) else {
-            self.input_ended = true;
-            let then_close = Some(CloseReason::AuthFailed("malformed packet".into()));
-            return self.answer(received, Ready { then_close, ..ready(xid, op, 0, ErrorCode::AuthFailed) });
+            return self.refuse(CloseReason::AuthFailed("malformed packet".into()), failure);
         };
         let proved = match &*scheme {
             "key" if self.config.rules.key => {
@@ -247,13 +246,9 @@ impl ClientConn {
                 }
                 self.answer(received, ready(xid, op, 0, ErrorCode::Ok));
             }
-            Err(Refusal::Failed) => {
-                self.input_ended = true;
-                let then_close = Some(CloseReason::AuthFailed(scheme.to_string()));
-                self.answer(received, Ready { then_close, ..ready(xid, op, 0, ErrorCode::AuthFailed) });
-            }
+            Err(Refusal::Failed) => self.refuse(CloseReason::AuthFailed(scheme.to_string()), failure),
             Err(Refusal::WrongEnsemble) => {
-                self.close(CloseReason::WrongEnsemble(String::from_utf8_lossy(&auth).into()));
+                self.refuse(CloseReason::WrongEnsemble(String::from_utf8_lossy(&auth).into()), None);
             }
         }
     }
@@ -269,7 +264,11 @@ impl ClientConn {
         if ids.len() > MAX_IDS || bytes > MAX_ID_BYTES {
             return Err(Refusal::Failed);
         }
+        let was_admitted = self.is_admitted();
         self.ids = ids.into();
+        if !was_admitted {
+            self.confirm_resumption();
+        }
         self.shared.watches.lock().set_auth(self.conn, self.session, &self.ids);
         self.check_chroot_login();
         self.join_tenant(true);
@@ -284,7 +283,7 @@ impl ClientConn {
         let every = u64::from(self.timeout_ms.max(0).unsigned_abs()) / TOUCHES_PER_TIMEOUT;
         if now.mono.ms_since(self.last_touch) >= every {
             self.last_touch = now.mono;
-            self.commands.push(ClientCommand::Touch { session: self.session, timeout_ms: self.timeout_ms });
+            self.renew_session();
         }
     }
 }
@@ -297,21 +296,23 @@ pub(super) fn ready(xid: i32, op: i32, zxid: i64, err: ErrorCode) -> Ready {
     Ready { xid, op, zxid, err: err as i32, body: Bytes::new(), then_close: None }
 }
 
-/// The answer to a request beyond `jute.maxbuffer`. If a `multi` fails as a whole, ClickHouse reports a bug of its own.
-fn too_long(xid: i32, op: i32, body: Bytes) -> Ready {
-    let whole = ready(xid, op, 0, ErrorCode::BadArguments);
-    if op != OpCode::Multi as i32 {
+/// The answer to a request whose part `at` fails with `code`. If a `multi` fails as a whole, ClickHouse reports a bug of its own.
+fn failed(xid: i32, op: i32, body: Bytes, (at, code): (usize, ErrorCode)) -> Ready {
+    let whole = ready(xid, op, 0, code);
+    if op != OpCode::Multi as i32 && op != OpCode::KeeperMulti as i32 {
         return whole;
     }
-    let (mut parts, mut answer, mut err) = (Reader::new(body), Vec::new(), ErrorCode::BadArguments as i32);
+    let (mut parts, mut answer) = (Reader::new(body), Vec::new());
+    let mut errors = std::iter::repeat_n(ErrorCode::Ok, at).chain([code]);
     let w = &mut Writer::new(&mut answer);
     loop {
+        let err = errors.next().unwrap_or(ErrorCode::RuntimeInconsistency) as i32;
         match next_part(OpCode::KeeperMulti, &mut parts) {
             Ok(Some(_)) => MultiHeader { op: OpCode::Error as i32, done: false, err }.encode(w),
             Ok(None) if !w.is_empty() => break MultiHeader::END.encode(w),
             Ok(None) | Err(_) => return whole,
         }
-        w.i32(std::mem::replace(&mut err, ErrorCode::RuntimeInconsistency as i32));
+        w.i32(err);
     }
     Ready { body: answer.into(), err: 0, ..whole }
 }

@@ -6,13 +6,12 @@ use zk_jute::Zxid;
 use zk_jute::request::WatcherEvent;
 
 use crate::Shared;
-use crate::backlog::{Backlog, Charge, Reservation};
+use crate::backlog::{Backlog, Charge};
+use crate::pool::Claim;
 use crate::time::Instant;
 use crate::tree::{Answer, Pieces};
 use crate::watch::Burst;
 
-/// Time between two looks at what a slow client makes this server hold.
-const LOOK_EVERY_MS: u64 = 50;
 /// An answer is counted again after this time, or when the tree has given up so many bytes.
 const COUNT_EVERY_MS: u64 = 250;
 const COUNT_AFTER: usize = 256 << 10;
@@ -47,13 +46,9 @@ pub(super) struct Unwritten {
     pub burst: Option<(Zxid, Box<Burst>)>,
     pub reply: Option<Box<Reply>>,
     pub body: Option<Pieces>,
-    /// When the connection has to look at the backlog again.
-    pub look_at: Option<Instant>,
     /// For the present answer.
-    pub reserved: Option<Reservation>,
+    pub reserved: Claim,
     counted: Option<Count>,
-    /// The first look since the socket last took bytes. The time before an answer was ready is no stall of its client.
-    pub stalled_since: Option<Instant>,
     charge: Charge,
 }
 
@@ -63,10 +58,8 @@ impl Unwritten {
             burst: None,
             reply: None,
             body: None,
-            look_at: None,
-            reserved: None,
+            reserved: Claim::on(&backlog.answers),
             counted: None,
-            stalled_since: None,
             charge: Charge::on(backlog),
         }
     }
@@ -75,19 +68,10 @@ impl Unwritten {
         self.burst.is_some() || self.reply.is_some() || self.body.is_some()
     }
 
-    pub(super) const fn has_reserved(&self) -> bool {
-        self.reserved.is_some()
-    }
-
     pub(super) fn clear(&mut self) {
-        (self.burst, self.reply, self.body, self.look_at) = (None, None, None, None);
-        (self.counted, self.reserved) = (None, None);
+        (self.burst, self.reply, self.body, self.counted) = (None, None, None, None);
+        self.reserved.clear();
         self.charge.set(0);
-    }
-
-    /// Something waits. If it still does a little later, it is counted.
-    pub(super) fn count_later(&mut self, now: Instant) {
-        self.look_at.get_or_insert(now.plus_ms(LOOK_EVERY_MS));
     }
 
     /// Counts the nodes that the answer holds and the tree has given up since, and returns their bytes. Reserved bytes do not count.
@@ -106,9 +90,8 @@ impl Unwritten {
             Count { at: now, outdated, bytes: pieces.bytes_beside(&tree) }
         });
         let bytes = self.counted.insert(count).bytes;
-        let bytes = bytes - self.reserved.as_mut().map_or(0, |reserved| reserved.shrink_to(bytes));
+        let bytes = bytes - self.reserved.shrink_to(bytes);
         self.charge.set(bytes);
-        self.count_later(now);
         bytes
     }
 }

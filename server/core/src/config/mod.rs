@@ -194,6 +194,10 @@ pub struct Rules {
     pub close_session_txn: bool,
     /// The nodes after which the core ends a piece of long work, such as the close of a session; at least 1.
     pub step_nodes: usize,
+    /// For tests: the most ephemeral nodes that end in one transaction.
+    pub close_nodes: Option<usize>,
+    /// `enforceChroots`.
+    pub enforce_chroots: bool,
     /// `DigestAuthenticationProvider.digestAlg`; `None` if `DigestAuthenticationProvider.enabled=false`.
     pub digest_algorithm: Option<DigestAlgorithm>,
     /// `zookeeper.DigestAuthenticationProvider.superDigest`, as `user:base64`.
@@ -252,6 +256,8 @@ impl Default for Rules {
             digest_enabled: true,
             close_session_txn: true,
             step_nodes: 1_000,
+            close_nodes: None,
+            enforce_chroots: false,
             digest_algorithm: Some(DigestAlgorithm::default()),
             super_digest: None,
             x509: false,

@@ -107,6 +107,7 @@ impl Peer {
         match &self.role {
             RoleState::Leading(leader) => {
                 let own = LearnerFacts {
+                    follower: true,
                     sid: self.base.my_id(),
                     voter: self.base.members().committed.is_voter(self.base.my_id()),
                     synced: leader.phase == Phase::Broadcast,
@@ -139,6 +140,7 @@ fn learner_facts(handler: &LearnerHandler, members: &Membership) -> Option<Learn
     (handler.state != HandlerState::Connected).then(|| LearnerFacts {
         sid: handler.sid,
         voter: members.is_voter(handler.sid),
+        follower: handler.follower,
         synced: handler.state == HandlerState::Serving,
         last_zxid: if handler.is_forwarding() { handler.acked.max(observed(handler)) } else { Zxid::ZERO },
     })

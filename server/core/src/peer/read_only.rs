@@ -41,11 +41,19 @@ impl ReadOnlyService {
                     let tree = ctx.base.shared.tree.read();
                     sessions.next(|id| tree.session_timeout(id).is_some())
                 };
-                ctx.base.clients.attach(session, PendingSession { conn, timeout_ms }, ctx.out);
+                ctx.base.clients.attach(
+                    session,
+                    PendingSession { conn, timeout_ms, since: ctx.now.mono },
+                    ctx.out,
+                );
             }
             // The password was right, and without a leader it is unknown whether the session has expired.
             ClientCommand::Reattach { session, timeout_ms } => {
-                ctx.base.clients.attach(session, PendingSession { conn, timeout_ms }, ctx.out);
+                ctx.base.clients.attach(
+                    session,
+                    PendingSession { conn, timeout_ms, since: ctx.now.mono },
+                    ctx.out,
+                );
             }
             ClientCommand::Request(request) => {
                 if request.op == OpCode::CloseSession as i32 {

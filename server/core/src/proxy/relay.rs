@@ -433,7 +433,7 @@ impl Relay {
         if !self.has_room() && self.requests.oldest_is_partial() {
             self.requests.give_up_oldest();
         }
-        if self.charge.backlog().evicts(watches, 0) {
+        if self.charge.backlog().evicts(watches, false) {
             self.close(End::CannotMove("the proxy has no memory for its watches"));
         }
     }

@@ -29,6 +29,8 @@ struct Entry {
     bucket_ms: Option<u64>,
     owner: Option<ServerId>,
     closing: bool,
+    /// The end of the timeout that the first resumption since the last touch has given.
+    login_due: Option<Instant>,
 }
 
 /// Sessions that ended lately, the oldest first.
@@ -101,6 +103,7 @@ impl SessionTracker {
             bucket_ms: None,
             owner: None,
             closing: false,
+            login_due: None,
         });
         self.touch(session, timeout_ms, now);
     }
@@ -111,6 +114,7 @@ impl SessionTracker {
         let Some(entry) = self.sessions.get_mut(&session).filter(|entry| !entry.closing) else {
             return false;
         };
+        entry.login_due = None;
         if entry.bucket_ms == Some(bucket_ms) {
             return true;
         }
@@ -120,6 +124,16 @@ impl SessionTracker {
         }
         self.buckets.entry(bucket_ms).or_default().insert(session);
         true
+    }
+
+    /// As [`Self::touch`], for a client that has yet to give a required login. Such resumptions renew a session for only one timeout,
+    /// or a refused client would keep its locks by trying again. A touch shows that a member has admitted the client.
+    pub fn resume_before_login(&mut self, session: SessionId, timeout_ms: i32, now: Now) -> bool {
+        let earlier = self.sessions.get(&session).and_then(|entry| entry.login_due);
+        let due = earlier.unwrap_or_else(|| now.mono.plus_ms(timeout_ms.max(0).unsigned_abs().into()));
+        let is_renewed = now.mono <= due && self.touch(session, timeout_ms, now);
+        self.sessions.entry(session).and_modify(|entry| entry.login_due = Some(due));
+        is_renewed
     }
 
     /// Sessions whose time is over, now closing: the caller proposes a `closeSession` for each. At most 1024 a call; the

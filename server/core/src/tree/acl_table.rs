@@ -11,7 +11,7 @@ use imbl::shared_ptr::DefaultSharedPtr;
 use zk_jute::records::{Acl, Id};
 
 use super::footprint::acl_footprint;
-use crate::znode::OPEN_ACL;
+use crate::znode::{OPEN_ACL, SHORT_ACL};
 
 /// Number of an ACL list in [`AclTable`].
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -49,6 +49,8 @@ pub(super) struct AclTable {
     by_id: Map<AclId, Entry>,
     by_acl: Map<Arc<[Acl]>, AclId>,
     last: u32,
+    /// Lists with more than [`SHORT_ACL`] entries.
+    long: usize,
     footprint: usize,
 }
 
@@ -65,6 +67,7 @@ impl AclTable {
         let id = self.next_id();
         let footprint = acl_footprint(acl);
         self.footprint += footprint;
+        self.long += usize::from(acl.len() > SHORT_ACL);
         let acl: Arc<[Acl]> = acl.into();
         self.by_acl.insert(acl.clone(), id);
         let checksum = acl_checksum(&acl);
@@ -89,6 +92,7 @@ impl AclTable {
         entry.uses -= 1;
         if let Some(acl) = (entry.uses == 0).then(|| entry.acl.clone()) {
             self.footprint -= acl_footprint(&acl);
+            self.long -= usize::from(acl.len() > SHORT_ACL);
             self.by_acl.remove(&acl);
             self.by_id.remove(&id);
         }
@@ -106,6 +110,10 @@ impl AclTable {
     /// True if a node with `acl` would add no list.
     pub(super) fn contains(&self, acl: &[Acl]) -> bool {
         *acl == **OPEN_ACL || self.by_acl.contains_key(acl)
+    }
+
+    pub(super) const fn has_long_list(&self) -> bool {
+        self.long > 0
     }
 
     pub(super) const fn footprint(&self) -> usize {

@@ -52,7 +52,7 @@ pub(super) enum Entry {
 }
 
 /// Entries that are made only when their turn comes.
-pub(super) trait Later: std::fmt::Debug + Send + Sync {
+pub(super) trait Later: std::fmt::Debug + Send {
     fn next(&mut self) -> Option<Entry>;
 
     /// See [`Pieces::bytes_beside`].

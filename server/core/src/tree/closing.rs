@@ -7,6 +7,7 @@ use zk_jute::SessionId;
 use zk_jute::txn::{LoggedTxn, Txn};
 
 use super::DataTree;
+use crate::config::Rules;
 
 /// `cxid` of the multis that precede a `closeSession`. They answer no request.
 pub const SPLIT_CXID: i32 = i32::MIN;
@@ -25,6 +26,14 @@ pub fn first_of_piece(logged: &LoggedTxn) -> Option<&str> {
 }
 
 impl DataTree {
+    /// Whether `session` ends in one transaction, so that no client sees a part of its nodes.
+    pub(crate) fn closes_at_once(&self, session: SessionId, rules: &Rules) -> bool {
+        // Upstream reads a list of twice `max_buffer`, and a path takes at least 8 bytes in a long one.
+        let most = rules.close_nodes.unwrap_or(rules.max_buffer.max(1 << 20) / 4);
+        let fits = !rules.close_session_txn || self.ephemerals_count_of(session) <= most;
+        fits && self.session_timeout(session) != Some(CLOSING_TIMEOUT)
+    }
+
     /// Call it before a multi is applied. The xids of the C client can reach [`SPLIT_CXID`], so the owner counts too.
     pub(super) fn note_piece(&mut self, logged: &LoggedTxn) {
         let session = SessionId(logged.header.client_id);

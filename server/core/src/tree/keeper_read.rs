@@ -22,7 +22,7 @@ use crate::Shared;
 use crate::config::Rules;
 use crate::mutants::mutant;
 use crate::watch::WatchSet;
-use crate::znode::check_acl;
+use crate::znode::Permissions;
 
 /// One request may visit so many children, or as many as the tree has nodes.
 const VISITS: usize = 1 << 20;
@@ -35,15 +35,15 @@ const KEPT_PARTS: usize = 256;
 
 /// Answers a list of Keeper, or a `multiRead` in its dialect.
 pub fn process_keeper_read(shared: &Shared, context: ReadContext<'_>, op: OpCode, body: Bytes) -> ReadReply {
-    let watched = watched_parts(op, &body);
+    let (watched, permissions) = (watched_parts(op, &body), &Permissions::default());
     let (checked, tree) = {
         // No change may fall between the watches and the clone.
         let tree = shared.tree.read();
-        let reader = Reader { tree: &tree, shared, context };
+        let reader = Reader { tree: &tree, shared, context, permissions };
         let checked = watched.and_then(|parts| parts.iter().try_for_each(|part| watch(&reader, part)));
         (checked, Arc::new(tree.clone()))
     };
-    let mut reader = PartsReader::new(&tree, context.ids, context.rules);
+    let mut reader = PartsReader::new(&tree, context.ids, context.rules, permissions);
     let pieces = checked.and_then(|()| match op {
         OpCode::KeeperMultiRead => reader.all(body),
         _ => reader.one(&decode(op, body)?).map(Pieces::single),
@@ -104,13 +104,14 @@ struct LaterParts {
     tree: Arc<DataTree>,
     ids: Vec<Id>,
     rules: Rules,
+    permissions: Permissions,
     parts: zk_jute::Reader,
 }
 
 impl Later for LaterParts {
     fn next(&mut self) -> Option<Entry> {
         let part = next_read(&mut self.parts).ok()??;
-        PartsReader::new(&self.tree, &self.ids, &self.rules).part(&part).ok()
+        PartsReader::new(&self.tree, &self.ids, &self.rules, &self.permissions).part(&part).ok()
     }
 
     fn bytes_beside(&self, tree: &DataTree) -> usize {
@@ -123,6 +124,7 @@ struct PartsReader<'a> {
     tree: &'a Arc<DataTree>,
     ids: &'a [Id],
     rules: &'a Rules,
+    permissions: &'a Permissions,
     /// Children that may still be visited.
     visits: usize,
     /// Bytes that recursive lists may still have. All other answers share their nodes with the tree.
@@ -130,9 +132,9 @@ struct PartsReader<'a> {
 }
 
 impl<'a> PartsReader<'a> {
-    fn new(tree: &'a Arc<DataTree>, ids: &'a [Id], rules: &'a Rules) -> Self {
+    fn new(tree: &'a Arc<DataTree>, ids: &'a [Id], rules: &'a Rules, permissions: &'a Permissions) -> Self {
         let (visits, path_bytes) = (tree.node_count().max(VISITS), rules.max_buffer.max(MULTI_READ_MAX));
-        Self { tree, ids, rules, visits, path_bytes }
+        Self { tree, ids, rules, permissions, visits, path_bytes }
     }
 
     fn all(&mut self, body: Bytes) -> Result<Pieces, ErrorCode> {
@@ -151,6 +153,7 @@ impl<'a> PartsReader<'a> {
                 tree: self.tree.clone(),
                 ids: self.ids.to_vec(),
                 rules: self.rules.clone(),
+                permissions: Permissions::default(),
                 parts,
             })
         };
@@ -225,6 +228,6 @@ impl<'a> PartsReader<'a> {
     }
 
     fn may_read(&self, node: Node<'_>) -> bool {
-        check_acl(self.tree.acl(node), perms::READ, self.ids, self.rules).is_ok()
+        self.permissions.grant(self.tree.acl(node), perms::READ, self.ids, self.rules)
     }
 }

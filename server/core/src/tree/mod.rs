@@ -32,7 +32,7 @@ mod quota;
 mod quota_roots;
 mod read;
 mod read_context;
-mod read_memory;
+mod read_cost;
 mod scrub;
 mod set_watches;
 mod walk;
@@ -75,9 +75,9 @@ pub use node::Node;
 pub(crate) use plain_read::PlainRead;
 pub use quota::{QuotaError, StatsTrack};
 pub(crate) use quota_roots::QuotaRoots;
-pub use read::{has_large_answer, process_read};
+pub use read::process_read;
 pub use read_context::{ReadContext, ReadReply};
-pub(crate) use read_memory::memory_for_read;
+pub(crate) use read_cost::ReadCost;
 pub use zk_jute::epochs::Fingerprint;
 
 /// Where the configuration is published (upstream `ZooDefs.CONFIG_NODE`).

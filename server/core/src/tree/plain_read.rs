@@ -8,7 +8,7 @@ use zk_jute::{ErrorCode, OpCode, Writer, keeper};
 use super::answer::SMALL_DATA;
 use super::{CONFIG_NODE, DataTree, Node};
 use crate::config::Rules;
-use crate::znode::check_acl;
+use crate::znode::{SHORT_ACL, check_acl};
 
 /// It gives the same answer as [`super::process_read`].
 #[derive(Clone, Copy, Debug)]
@@ -48,9 +48,9 @@ impl<'a> PlainRead<'a> {
         Ok(node)
     }
 
-    /// True if the answer must be encoded in pieces.
-    pub(crate) fn is_large(self, node: Node<'_>) -> bool {
-        self.data_len(node) > SMALL_DATA
+    /// False if the answer must be encoded in pieces, or the ACL takes long to check.
+    pub(crate) fn is_quick(self, node: Node<'_>, tree: &DataTree) -> bool {
+        self.data_len(node) <= SMALL_DATA && (!tree.acls.has_long_list() || tree.acl(node).len() <= SHORT_ACL)
     }
 
     pub(crate) fn data_len(self, node: Node<'_>) -> usize {

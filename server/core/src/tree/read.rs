@@ -8,39 +8,21 @@ use bytes::Bytes;
 use parking_lot::MutexGuard;
 use zk_jute::ErrorCode;
 use zk_jute::consts::perms;
-use zk_jute::keeper::KeeperRequest;
 use zk_jute::records::{Acl, Id};
 use zk_jute::request::{ClientInfo, Request, Response};
 
 use super::answer::{Answer, Entry, Pieces, SMALL_DATA};
-use super::footprint::acl_footprint;
 use super::node::Place;
 use super::read_context::{ReadContext, ReadReply};
 use super::set_watches::set_watches;
 use super::{CONFIG_NODE, DataTree, Node};
 use crate::Shared;
 use crate::watch::{WatchManager, WatchMode, WatchSet, WatcherType};
-use crate::znode::{check_acl, masked_acl};
+use crate::znode::{Permissions, masked_acl};
 
 /// Bytes of data and names that a `multiRead` may bring, unless `jute.maxbuffer` is larger. Clients read packets of 1 MiB
 /// unless they are told otherwise.
 pub(super) const MULTI_READ_MAX: usize = 16 << 20;
-
-/// True if the answer to `request` may hold much memory while its client is slow.
-pub fn has_large_answer(tree: &DataTree, request: &Request) -> bool {
-    match request {
-        Request::GetData { path, .. } => tree.node(path).is_some_and(|node| node.data_len() > SMALL_DATA),
-        Request::GetAcl { path } => {
-            tree.node(path).is_some_and(|node| acl_footprint(tree.acl(node)) > SMALL_DATA)
-        }
-        Request::GetEphemerals { .. } | Request::Keeper(KeeperRequest::ListRecursive { .. }) => true,
-        Request::MultiRead(entries) => {
-            entries.len() * size_of::<Entry>() > SMALL_DATA
-                || entries.iter().any(|entry| has_large_answer(tree, entry))
-        }
-        _ => false,
-    }
-}
 
 /// The configuration without the part of each line from `;` on. Curator then keeps the connect string that it was given.
 fn without_client_addresses(config: Node<'_>) -> Response {
@@ -55,11 +37,17 @@ fn without_client_addresses(config: Node<'_>) -> Response {
 ///
 /// [`ErrorCode::Unimplemented`] if `request` is no read: those go to the core.
 pub fn process_read(shared: &Shared, context: ReadContext<'_>, request: &Request) -> ReadReply {
-    let read = |tree: &DataTree| (tree.last_processed(), Reader { tree, shared, context }.answer(request));
+    let permissions = &Permissions::default();
+    let read = |tree: &DataTree| {
+        (tree.last_processed(), Reader { tree, shared, context, permissions }.answer(request))
+    };
     let (zxid, result) = match request {
         Request::SetWatches { .. } | Request::SetWatches2 { .. } => {
             let is_hidden = |tree: &DataTree, path: &str| {
-                matches!(Reader { tree, shared, context }.readable(path, perms::READ), Err(ErrorCode::NoAuth))
+                matches!(
+                    Reader { tree, shared, context, permissions }.readable(path, perms::READ),
+                    Err(ErrorCode::NoAuth)
+                )
             };
             return set_watches(shared, context, request, is_hidden);
         }
@@ -81,6 +69,7 @@ pub(super) struct Reader<'a> {
     pub tree: &'a DataTree,
     pub shared: &'a Shared,
     pub context: ReadContext<'a>,
+    pub permissions: &'a Permissions,
 }
 
 impl Reader<'_> {
@@ -135,8 +124,9 @@ impl Reader<'_> {
     pub(super) fn readable(&self, path: &str, perm: i32) -> Result<(Place<'_>, Node<'_>), ErrorCode> {
         let place = self.tree.place(path).ok_or(ErrorCode::NoNode)?;
         let node = place.node();
-        check_acl(self.tree.acl(node), perm, self.context.ids, self.context.rules)?;
-        Ok((place, node))
+        let is_granted =
+            self.permissions.grant(self.tree.acl(node), perm, self.context.ids, self.context.rules);
+        is_granted.then_some((place, node)).ok_or(ErrorCode::NoAuth)
     }
 
     /// The watch is set even if the node does not exist.

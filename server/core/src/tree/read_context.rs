@@ -5,6 +5,7 @@ use zk_jute::request::WatcherEvent;
 use zk_jute::{ErrorCode, SessionId, Zxid};
 
 use super::answer::Answer;
+use crate::Shared;
 use crate::config::Rules;
 use crate::input::ConnId;
 
@@ -29,4 +30,10 @@ pub struct ReadReply {
     pub result: Result<Answer, ErrorCode>,
     /// `setWatches` only: events that the client missed. They go out before the reply, with zxid -1 in their header.
     pub events: Vec<WatcherEvent>,
+}
+
+impl ReadReply {
+    pub(crate) fn without_tree(shared: &Shared, result: Result<Answer, ErrorCode>) -> Self {
+        Self { zxid: shared.tree.read().last_processed(), result, events: Vec::new() }
+    }
 }

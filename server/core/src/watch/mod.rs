@@ -262,7 +262,7 @@ impl WatchManager {
 
     /// Forgets a connection and some of what it watched; true once that is all. A million watches take a second, and
     /// other connections must not wait that long.
-    fn remove_some(&mut self, conn: ConnId) -> bool {
+    pub(crate) fn remove_some(&mut self, conn: ConnId) -> bool {
         self.readers.remove(&conn);
         self.groups.leave(conn);
         self.data.remove_some(conn, REMOVED_AT_ONCE) && self.child.remove_some(conn, REMOVED_AT_ONCE)

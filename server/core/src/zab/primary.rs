@@ -17,7 +17,7 @@ use crate::input::{ClientCommand, ClientRequest, ConnId, LinkId, Room};
 use crate::job::{Job, JobId, Preparation, Prepared, Task};
 use crate::mutants::mutant;
 use crate::pipeline::containers::{ContainerManager, delete_request};
-use crate::pipeline::{NextLeaders, Prep, ProposedRequest, WriteRoom};
+use crate::pipeline::{Prep, ProposedRequest, WriteRoom};
 use crate::session::{Expiries, SessionTracker, SessionUpgrade};
 use crate::time::{Instant, Now};
 use crate::tree::{CLOSING_TIMEOUT, DataTree, first_of_piece};
@@ -201,8 +201,7 @@ impl Primary {
     /// A job has ended. Its transaction has the next zxid, because each other one ends the wait for the job.
     pub(crate) fn prepared(&mut self, ctx: &mut Ctx<'_>, job: JobId, made: Prepared) -> Proposed {
         let Some(long) = self.long.take_if(|long| long.job == Some(job)) else { return Proposed::new() };
-        let next_leaders = std::mem::replace(&mut self.prep, made.prep).next_leaders;
-        self.prep.next_leaders = next_leaders;
+        self.prep = made.prep;
         self.prep.committed(ctx.base.journal.applied());
         self.append(ctx, (&long.request, long.link), made.txn)
     }
@@ -314,10 +313,6 @@ impl Primary {
     #[cfg(test)]
     pub(super) const fn skip_to(&mut self, zxid: Zxid) {
         self.last_zxid = zxid;
-    }
-
-    pub(crate) const fn set_next_leaders(&mut self, next: NextLeaders) {
-        self.prep.next_leaders = next;
     }
 
     /// Sets the configuration after the next `reconfig`, or the error code that it gets.
@@ -434,7 +429,9 @@ impl Primary {
         owner: ServerId,
         ctx: &mut Ctx<'_>,
     ) -> bool {
-        let valid = self.sessions.touch(session, timeout_ms, ctx.now)
+        let needs_login = !ctx.base.config.rules.required_schemes.is_empty();
+        let renew = if needs_login { SessionTracker::resume_before_login } else { SessionTracker::touch };
+        let valid = renew(&mut self.sessions, session, timeout_ms, ctx.now)
             && self.sessions.set_owner(session, owner).is_ok();
         if valid && owner != ctx.base.my_id() {
             ctx.base.clients.moved_away(session, ctx.out);
@@ -462,11 +459,11 @@ impl Primary {
         match command {
             ClientCommand::CreateSession { timeout_ms } => {
                 let session = self.sessions.create(timeout_ms, ctx.now, |_| false);
-                ctx.base.clients.creating(session, PendingSession { conn, timeout_ms });
+                ctx.base.clients.creating(session, PendingSession { conn, timeout_ms, since: ctx.now.mono });
                 self.open_session(ctx, session, timeout_ms)
             }
             ClientCommand::Reattach { session, timeout_ms } => {
-                self.reattach(ctx, session, PendingSession { conn, timeout_ms });
+                self.reattach(ctx, session, PendingSession { conn, timeout_ms, since: ctx.now.mono });
                 Ok(Proposed::new())
             }
             ClientCommand::Request(request) => self.client_request(ctx, conn, request),

@@ -7,4 +7,4 @@ mod shared_acl;
 
 pub use acl::{check_acl, masked_acl};
 pub use ip::{ip_matches, is_valid_ip};
-pub(crate) use shared_acl::{AclVerdicts, OPEN_ACL, SharedAcl};
+pub(crate) use shared_acl::{AclVerdicts, OPEN_ACL, Permissions, SHORT_ACL, SharedAcl};

@@ -2,11 +2,10 @@
 
 use crate::prep_support::*;
 use zk_core::config::Rules;
-use zk_core::pipeline::{NextLeaders, ProposedRequest};
 use zk_core::tree::{CLOSING_TIMEOUT, SPLIT_CXID};
 use zk_jute::request::Request;
 use zk_jute::txn::Txn;
-use zk_jute::{ErrorCode, OpCode, ServerId, Zxid};
+use zk_jute::{ErrorCode, OpCode};
 
 fn listed(txn: &Txn) -> Vec<String> {
     let Txn::CloseSession { paths: Some(paths) } = txn else { panic!("a list was expected: {txn:?}") };
@@ -76,7 +75,8 @@ fn closing_twice_is_harmless() {
 #[test]
 fn the_ephemerals_of_a_huge_session_go_in_transactions_that_each_fit() {
     let max_buffer = 1024;
-    let mut leader = Leader::with_rules(Rules { max_buffer, ..Rules::default() });
+    let mut leader =
+        Leader::with_rules(Rules { max_buffer, step_nodes: 40, close_nodes: Some(40), ..Rules::default() });
     leader.ok(&create("/dir"));
     let count = 500;
     for n in 0..count {
@@ -87,13 +87,12 @@ fn the_ephemerals_of_a_huge_session_go_in_transactions_that_each_fit() {
     for txn in &txns {
         assert!(txn.bytes.len() <= max_buffer, "{} bytes", txn.bytes.len());
         assert_eq!(txn.header.client_id, SESSION.0);
-        assert!(txn.digest.is_some());
     }
     let (close, deletes) = txns.split_last().expect("there are many");
     assert_eq!((close.header.op, close.header.cxid), (OpCode::CloseSession as i32, 7));
     assert!(deletes.iter().all(|txn| (txn.header.op, txn.header.cxid) == (OpCode::Multi as i32, SPLIT_CXID)));
     // Every transaction but the last few uses the room it has.
-    assert!(deletes.iter().all(|txn| txn.bytes.len() > max_buffer / 2));
+    assert!(deletes.iter().all(|txn| txn.bytes.len() > max_buffer / 2 && txn.digest.is_some()));
     leader.commit_all();
     assert_eq!(leader.tree.node("/dir").expect("the parent stays").num_children(), 0);
     assert_eq!(leader.tree.ephemerals_count(), 0);
@@ -103,7 +102,8 @@ fn the_ephemerals_of_a_huge_session_go_in_transactions_that_each_fit() {
 #[test]
 fn a_path_longer_than_the_limit_still_goes() {
     let max_buffer = 256;
-    let mut leader = Leader::with_rules(Rules { max_buffer, ..Rules::default() });
+    let mut leader =
+        Leader::with_rules(Rules { max_buffer, step_nodes: 1, close_nodes: Some(1), ..Rules::default() });
     for n in 0..3 {
         leader.ok(&create_flags(&format!("/{}{n}", "x".repeat(300)), 1));
     }
@@ -115,45 +115,42 @@ fn a_path_longer_than_the_limit_still_goes() {
 
 /// Fault: the close of a million nodes was one step of 6 s, so the followers elected another leader.
 #[test]
-fn a_piece_has_a_bounded_number_of_nodes_also_without_the_list() {
-    for close_session_txn in [true, false] {
-        let mut leader = Leader::with_rules(Rules { close_session_txn, step_nodes: 3, ..Rules::default() });
+fn a_piece_has_a_bounded_number_of_nodes_and_without_lists_there_is_none() {
+    for (close_session_txn, expected) in [(true, &[3, 3, 0][..]), (false, &[0])] {
+        let mut leader = Leader::with_rules(Rules {
+            close_session_txn,
+            step_nodes: 3,
+            close_nodes: Some(3),
+            ..Rules::default()
+        });
         (0..6).for_each(|n| leader.ok(&create_flags(&format!("/{n}"), 1)));
         leader.ask(&delete("/0", -1));
         (6..9).for_each(|n| drop(leader.ask(&create_flags(&format!("/{n}"), 1))));
         let sizes = |txn: &Txn| if let Txn::Multi(entries) = txn { entries.len() } else { 0 };
         let txns = leader.ask_many(&Request::CloseSession);
-        assert_eq!(txns.iter().map(|txn| sizes(&txn.txn)).collect::<Vec<_>>(), [3, 3, 0]);
+        assert_eq!(txns.iter().map(|txn| sizes(&txn.txn)).collect::<Vec<_>>(), expected);
         leader.commit_all();
         assert_eq!((leader.tree.ephemerals_count(), leader.tree.session_timeout(SESSION)), (0, None));
     }
 }
 
-/// Fault: the close of two million nodes beside an earlier release was one step of 8 s, and deposed the leader.
+/// Fault: with more than 1,000 nodes, a lock was free before the rest of its session had gone.
 #[test]
-fn beside_an_older_voter_only_a_huge_session_gets_pieces() {
-    for (nodes, transactions) in [(250, 1), (253, 4)] {
-        let mut leader = Leader::with_rules(Rules { step_nodes: 1, ..Rules::default() });
-        leader.prep.next_leaders = NextLeaders::Older;
-        (0..nodes).for_each(|n| leader.ok(&create_flags(&format!("/{n}"), 1)));
-        let mut made = 0;
-        while leader.tree.session_timeout(SESSION).is_some() {
-            let (op, body) = (OpCode::CloseSession as i32, bytes::Bytes::new());
-            let (auth, owner) = (std::sync::Arc::default(), ServerId(1));
-            let close = ProposedRequest { session: SESSION, cxid: 0, op, body, auth, owner };
-            let zxid = Zxid(leader.tree.last_processed().0 + 1);
-            let txn = leader.prep.prepare(&leader.tree, &mut leader.sessions, leader.now, zxid, &close);
-            assert_eq!(leader.tree.apply(&txn, &mut leader.watches).digest_mismatch, None);
-            made += 1;
-        }
-        assert_eq!((made, leader.tree.ephemerals_count()), (transactions, 0));
+fn a_large_session_ends_in_one_transaction_also_if_its_list_does_not_fit() {
+    for max_buffer in [1024, 1 << 20] {
+        let mut leader = Leader::with_rules(Rules { max_buffer, ..Rules::default() });
+        (0..5000).for_each(|n| leader.ok(&create_flags(&format!("/{n}"), 1)));
+        let txns = leader.ask_many(&Request::CloseSession);
+        assert!(txns.len() == 1 && txns[0].bytes.len() <= max_buffer);
+        leader.commit_all();
+        assert_eq!(leader.tree.ephemerals_count(), 0);
     }
 }
 
 /// Fault: a member whose wrong tree lacked the first node became right, and let the session resume when it led.
 #[test]
 fn a_piece_marks_its_session_also_in_a_tree_that_lacks_its_nodes() {
-    let mut leader = Leader::with_rules(Rules { step_nodes: 1, ..Rules::default() });
+    let mut leader = Leader::with_rules(Rules { step_nodes: 1, close_nodes: Some(1), ..Rules::default() });
     let mut wrong = leader.tree.clone();
     (0..2).for_each(|n| leader.ok(&create_flags(&format!("/{n}"), 1)));
     wrong.apply(&leader.ask_many(&Request::CloseSession)[0], &mut leader.watches);

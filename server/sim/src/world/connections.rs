@@ -96,10 +96,10 @@ impl World {
         if may_be_brief {
             server.conn.begin_brief();
         }
-        server.conn.drive(local, &mut server.input);
+        server.conn.drive_alone(local, &mut server.input);
         if may_be_brief && server.conn.needs_time() {
             server.conn.end_brief();
-            server.conn.drive(local, &mut server.input);
+            server.conn.drive_alone(local, &mut server.input);
         }
         let commands: Vec<_> = server.conn.drain_commands().collect();
         server.registered |= !commands.is_empty();

@@ -58,7 +58,11 @@ impl World {
             else {
                 return;
             };
-            let Some(next) = process.lanes.pop(process.peer.accepted_inputs()) else { return };
+            let accepted = process.peer.accepted_inputs();
+            if accepted.requests {
+                process.lanes.let_light_sessions_pass(zk_core::intake::Weight::of);
+            }
+            let Some(next) = process.lanes.pop(accepted) else { return };
             self.take_in(id, next);
         }
     }

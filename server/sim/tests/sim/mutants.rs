@@ -45,7 +45,6 @@ pub(crate) const CAUGHT_BY: &[(&str, u64)] = &[
     ("multi_read_without_watches", 10),
     ("dialect_stays_behind", 31),
     ("reads_see_later_write", 61),
-    ("close_in_one_step", 54),
     ("partial_packet_is_silence", 54),
     ("leases_wait_behind_data", 14),
     ("unheard_voter_lacks_extensions", 10),

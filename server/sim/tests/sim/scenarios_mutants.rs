@@ -123,8 +123,6 @@ const PAIRS: &[(&str, &str, &str)] = &[
     ("closing_session_forgotten", "close_in_pieces_outlives_its_leader", "ClosingIsFinal"),
     ("lone_leader_waits", "elected_member_without_followers_looks_again", "3 is leading"),
     ("new_voters_unknown", "reconfig_whose_new_voter_is_ahead", "settle: leaders []"),
-    ("close_in_one_step", "large_session_ends_in_short_steps", "1 left"),
-    ("pieces_beside_older_voters", "session_ends_at_once_beside_an_older_voter", "expect-logged"),
     ("partial_packet_is_silence", "large_packet_on_a_narrow_link", "1 left"),
     ("leases_wait_behind_data", "leases_beside_a_backlog", "follows: resumes"),
     ("own_backlog_counts_as_silence", "own_backlog_is_no_silence", "nothing heard"),

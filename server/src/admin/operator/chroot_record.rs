@@ -186,16 +186,15 @@ pub(super) fn records(tree: &DataTree) -> impl Iterator<Item = (String, Node<'_>
     names.filter_map(move |name| Some((path(name), tree.node(&format!("{CHROOTS_NODE}/{name}"))?)))
 }
 
-/// True if `identity` is the `digest` identity of a password that a chroot has now.
-pub(crate) fn is_login(tree: &DataTree, identity: &str) -> bool {
+/// The paths of the chroots that have a password with this `digest` identity now.
+pub(crate) fn chroots_of(tree: &DataTree, identity: &str) -> Vec<String> {
     // JSON escapes no character of a hash, and most records need no parser then.
     let hash = identity.rsplit(':').next().unwrap_or_default();
-    let texts = records(tree)
-        .filter_map(|(_, node)| str::from_utf8(node.data()?).ok())
-        .filter(|text| text.contains(hash));
-    texts
-        .filter_map(|text| serde_json::from_str::<Record>(text).ok())
-        .any(|record| record.logins().any(|login| login == identity))
+    let with_login = |(path, node): (String, Node<'_>)| {
+        let text = str::from_utf8(node.data()?).ok().filter(|text| text.contains(hash))?;
+        serde_json::from_str::<Record>(text).ok()?.logins().any(|login| login == identity).then_some(path)
+    };
+    records(tree).filter_map(with_login).collect()
 }
 
 /// Gives the permissions of each expired password to the present one, before `undelete` brings these nodes back.

@@ -110,7 +110,7 @@ fn a_key_with_the_prefix_of_system_properties_gives_a_warning() {
     assert_eq!(
         files.texts(loaded.warnings),
         [
-            "zoo.cfg:2: zookeeper.snapCount is read as snapCount, and a Java server ignores it: write snapCount, or remove the line"
+            "zoo.cfg:2: zookeeper.snapCount is read as snapCount, and a Java server ignores it here: write snapCount in zoo.cfg, or remove it"
         ]
     );
     let password = "SASLAuthenticationProvider.superPassword";

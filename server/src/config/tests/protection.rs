@@ -30,10 +30,9 @@ fn only_the_word_that_upstream_takes_gives_protection_up_and_any_other_is_a_warn
     }
     let (found, warnings) = read("zookeeper.skipACL=yes");
     assert_eq!(found, (false, false, false));
-    assert!(
-        warnings[0]
-            .ends_with("zoo.cfg:2: zookeeper.skipACL has no effect in a file: there its name is skipACL")
-    );
+    assert!(warnings[0].ends_with(
+        "zoo.cfg:2: zookeeper.skipACL has no effect here, as in a Java server: write skipACL in zoo.cfg"
+    ));
 }
 
 #[test]

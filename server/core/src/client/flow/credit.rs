@@ -1,16 +1,21 @@
 //! The memory for the requests of one connection.
 //!
-//! Each connection has a small allowance. For more, the owner of the socket gets credit from a budget that all
-//! connections share. A connection asks for a whole request at once, and keeps only the credit of requests that it has
-//! admitted. So connections never wait for each other with half a request each.
+//! Each connection has a small allowance. For more, it gets credit from a pool that all connections share. It asks for a whole
+//! request at once, so connections never wait for each other with half a request each. Credit serves once and then goes back,
+//! so a pipeline takes its turn like any other client.
 
-/// The least credit that is asked for, so that a pipeline of small requests seldom asks.
-pub const CREDIT_LEAST: usize = 64 << 10;
+use std::sync::Arc;
+use std::task::Waker;
+
+use crate::pool::{Claim, Pool, SHARE_LEAST};
+use crate::time::Instant;
 
 #[derive(Debug)]
-pub(super) struct Credit {
+pub(in crate::client) struct Credit {
     allowance: usize,
-    granted: usize,
+    claim: Claim,
+    /// Of `claim`. A connection takes more than one small request needs, so that a pipeline seldom asks.
+    unused: usize,
     next: Next,
 }
 
@@ -19,23 +24,39 @@ pub(super) struct Credit {
 enum Next {
     /// Only a part of the allowance has come.
     Small,
-    Waiting(usize),
+    Waiting,
     Admitted(usize),
 }
 
 impl Credit {
-    pub(super) const fn new(allowance: usize) -> Self {
-        Self { allowance, granted: 0, next: Next::Small }
+    pub(super) fn new(allowance: usize, pool: &Arc<Pool>) -> Self {
+        Self { allowance, claim: Claim::on(pool), unused: 0, next: Next::Small }
     }
 
     /// Whether a request of `len` bytes may be received to its end, beside `held` bytes of earlier requests. A length
     /// alone takes no credit: `arrived` bytes of the request are here.
-    pub(super) fn admits(&mut self, len: usize, arrived: usize, held: usize) -> bool {
-        if self.admitted() == 0 && arrived >= len.min(self.allowance) {
-            let fits = held + len <= self.allowance.saturating_add(self.granted);
-            self.next = if fits { Next::Admitted(len) } else { Next::Waiting(len) };
+    pub(in crate::client) fn admits(
+        &mut self,
+        (len, arrived): (usize, usize),
+        held: usize,
+        now: Instant,
+        waker: &Waker,
+    ) -> bool {
+        if self.admitted() > 0 || arrived < len.min(self.allowance) {
+            return true;
         }
-        self.wanted() == 0
+        let needed = if held + len <= self.allowance { 0 } else { len };
+        if needed > self.unused {
+            (self.unused, self.next) = (0, Next::Waiting);
+            self.give_back(held);
+            if !self.claim.take(len.max(SHARE_LEAST), now, waker) {
+                return false;
+            }
+            self.unused = len.max(SHARE_LEAST);
+        }
+        self.claim.withdraw();
+        (self.unused, self.next) = (self.unused - needed, Next::Admitted(len));
+        true
     }
 
     /// The admitted request is complete.
@@ -44,28 +65,35 @@ impl Credit {
     }
 
     /// The length of the request that is admitted and not complete, or 0.
-    pub(super) const fn admitted(&self) -> usize {
+    pub(in crate::client) const fn admitted(&self) -> usize {
         if let Next::Admitted(len) = self.next { len } else { 0 }
     }
 
-    pub(super) fn wanted(&self) -> usize {
-        if let Next::Waiting(len) = self.next { len.max(CREDIT_LEAST) } else { 0 }
+    pub(in crate::client) fn waits(&self) -> bool {
+        self.next == Next::Waiting
     }
 
-    pub(super) const fn grant(&mut self, bytes: usize) {
-        self.granted += bytes;
-        if let Next::Waiting(len) = self.next {
-            self.next = Next::Admitted(len);
+    /// The connection cannot take the request now in any case.
+    pub(in crate::client) fn stop_waiting(&mut self) {
+        if self.waits() {
+            self.next = Next::Small;
+            self.claim.withdraw();
         }
     }
 
-    /// Gives up the credit that `held` bytes of requests do not need, and returns it.
-    pub(super) fn take_spare(&mut self, held: usize) -> usize {
+    /// Gives up the credit that `held` bytes of requests do not need.
+    pub(super) fn give_back(&mut self, held: usize) {
         let needed = (held + self.admitted()).saturating_sub(self.allowance);
-        let spare = self.granted.saturating_sub(needed);
-        let busy = needed > 0 && self.wanted() == 0 && spare < 2 * CREDIT_LEAST;
-        let spare = if busy { 0 } else { spare };
-        self.granted -= spare;
-        spare
+        self.unused = if needed == 0 { 0 } else { self.unused };
+        self.claim.shrink_to(needed + self.unused);
+    }
+
+    pub(in crate::client) fn is_missed(&self, now: Instant) -> bool {
+        self.claim.is_missed(now)
+    }
+
+    pub(super) fn close(&mut self) {
+        self.next = Next::Small;
+        self.claim.clear();
     }
 }

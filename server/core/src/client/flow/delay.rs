@@ -54,7 +54,8 @@ impl Delay {
         let (reading, answers_pings, renews_session) = match self {
             Self::Lease => (Reading::Requests, false, true),
             Self::AnswerMemory | Self::Place => (Reading::Requests, true, true),
-            Self::RequestMemory | Self::Overload | Self::Login => (Reading::Nothing, false, true),
+            Self::RequestMemory | Self::Overload => (Reading::Nothing, false, true),
+            Self::Login => (Reading::Nothing, false, false),
             Self::RateLimit | Self::BackOff => (Reading::Pings, true, false),
         };
         Rule { reading, answers_pings, renews_session }

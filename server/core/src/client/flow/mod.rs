@@ -10,7 +10,6 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use zk_jute::OpCode;
 
-pub use self::credit::CREDIT_LEAST;
 use self::credit::Credit;
 pub(super) use self::delay::{Delay, Reading};
 use self::limiter::TenantLimiter;
@@ -20,6 +19,7 @@ use super::fifo::{Fifo, Gate};
 use super::limits::{Arrival, LimitShare, Tenant};
 use super::stats::ConnStats;
 use crate::config::Timing;
+use crate::pool::Pool;
 use crate::time::Instant;
 
 /// Requests that a connection takes at once while the server is overloaded.
@@ -43,7 +43,7 @@ struct LeaseWait {
 #[derive(Debug)]
 pub(super) struct FlowControl {
     lease: Option<LeaseWait>,
-    credit: Credit,
+    pub(super) credit: Credit,
     /// When a read that waits for memory tries again.
     retry_at: Option<Instant>,
     overloaded: bool,
@@ -59,10 +59,10 @@ pub(super) struct FlowControl {
 }
 
 impl FlowControl {
-    pub(super) fn new(config: &ClientConfig) -> Self {
+    pub(super) fn new(config: &ClientConfig, requests: &Arc<Pool>) -> Self {
         Self {
             lease: None,
-            credit: Credit::new(config.request_allowance),
+            credit: Credit::new(config.request_allowance, requests),
             retry_at: None,
             overloaded: false,
             round: 0,
@@ -80,7 +80,7 @@ impl FlowControl {
     pub(super) fn delays(&self, fifo: &Fifo) -> impl Iterator<Item = Delay> {
         Delay::ALL.into_iter().filter(move |delay| match delay {
             Delay::Lease => self.lease.is_some() && !fifo.is_empty(),
-            Delay::RequestMemory => self.credit.wanted() > 0,
+            Delay::RequestMemory => self.credit.waits(),
             Delay::AnswerMemory => self.retry_at.is_some(),
             Delay::Overload => self.overloaded && self.round >= ROUND && !fifo.is_empty(),
             Delay::Place => self.share.waits(),
@@ -125,6 +125,7 @@ impl FlowControl {
         timeout_ms: u64,
     ) -> bool {
         self.give_back(fifo);
+        self.credit.give_back(fifo.bytes());
         stats.had_to_wait(self.share.take_waits());
         let Some(since) = self.share.waits().then(|| fifo.first_held()).flatten() else {
             self.share.stop_waiting();
@@ -134,6 +135,7 @@ impl FlowControl {
     }
 
     pub(super) fn close(&mut self) {
+        self.credit.close();
         self.share.keep(0, 0);
         self.share.stop_waiting();
         self.limiter = None;
@@ -161,31 +163,14 @@ impl FlowControl {
         Some(self.lease?.ended?.plus_ms(timing.renewal_ms()))
     }
 
-    /// See [`Credit::admits`].
-    pub(super) fn admits(&mut self, len: usize, arrived: usize, fifo: &Fifo) -> bool {
-        self.credit.admits(len, arrived, fifo.bytes())
-    }
-
     /// A whole packet has left the input, and is not in `fifo` yet.
     pub(super) fn received(&mut self, fifo: &Fifo) {
         self.credit.received();
         self.round = if fifo.is_empty() { 1 } else { self.round + 1 };
     }
 
-    pub(super) fn credit_wanted(&self) -> usize {
-        self.credit.wanted()
-    }
-
-    pub(super) const fn grant_credit(&mut self, bytes: usize) {
-        self.credit.grant(bytes);
-    }
-
-    pub(super) fn take_spare_credit(&mut self, fifo: &Fifo) -> usize {
-        self.credit.take_spare(fifo.bytes())
-    }
-
-    pub(super) const fn admitted_len(&self) -> usize {
-        self.credit.admitted()
+    pub(super) const fn waits_for_answer_memory(&self) -> bool {
+        self.retry_at.is_some()
     }
 
     pub(super) const fn wait_for_answer_memory(&mut self, now: Instant) {

@@ -30,7 +30,6 @@ fn a_request_that_may_take_long_and_all_behind_it_wait_for_the_end_of_brief_mode
         rig.send(4, &set("/a"));
         assert_eq!((rig.xids(), rig.sent(), rig.conn.needs_time()), (vec![], vec![], true), "{long:?}");
         rig.conn.end_brief();
-        rig.conn.grant_credit(1 << 20);
         rig.drive();
         assert_eq!([rig.xids(), rig.sent()].concat(), [3, 4], "{long:?}");
     }
@@ -47,11 +46,12 @@ fn brief_mode_does_not_begin_while_a_long_read_waits_behind_a_write() {
 }
 
 #[test]
-fn the_watches_of_a_closed_connection_go_when_brief_mode_ends() {
+fn many_watches_of_a_closed_connection_go_as_long_work() {
     let mut rig = brief();
-    rig.send(1, &get("/a", true));
+    (0..3000)
+        .for_each(|number| rig.send(1, &Request::Exists { path: format!("/{number}").into(), watch: true }));
     rig.conn.close(CloseReason::ByServer);
-    assert_eq!((rig.shared.watches.lock().count_of(CONN), rig.conn.needs_time()), (1, true));
-    rig.conn.end_brief();
+    assert!(rig.shared.watches.lock().count_of(CONN) > 1000 && rig.conn.needs_time());
+    rig.conn.take_long_work().expect("long work").run();
     assert_eq!(rig.shared.watches.lock().count_of(CONN), 0);
 }

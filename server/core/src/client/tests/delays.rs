@@ -5,17 +5,17 @@ use std::sync::atomic::Ordering;
 use zk_jute::ErrorCode;
 
 use super::*;
-use crate::backlog::Reservation;
 use crate::client::flow::Delay;
 use crate::client::{Limits, RequestRules, RequestThrottle, TenantLimits};
 use crate::config::Timing;
+use crate::pool::Claim;
 use crate::shared::Service;
 
 /// The timeout of the session is 10 s.
 const WAIT_MS: u64 = 1_400;
 
 /// A connection with a request that waits for `delay`, and what keeps that so.
-fn delayed(delay: Delay) -> (Rig, Option<Reservation>) {
+fn delayed(delay: Delay) -> (Rig, Option<Claim>) {
     let mut rig = Rig::with(|config| {
         config.timing = Some(Timing::of(2_000, 5));
         config.request_allowance = if delay == Delay::RequestMemory { 100 } else { usize::MAX };
@@ -35,10 +35,12 @@ fn delayed(delay: Delay) -> (Rig, Option<Reservation>) {
             rig.shared.set_service(Service::Holding);
             rig.send(1, &get("/", false));
         }
-        Delay::RequestMemory => rig.send(1, &set(&"/long".repeat(100))),
+        Delay::RequestMemory => {
+            kept = Some(rig.use_up(&rig.shared.requests));
+            rig.send(1, &set(&"/long".repeat(100_000)));
+        }
         Delay::AnswerMemory => {
-            rig.shared.backlog.set_limit(1 << 20);
-            kept = rig.shared.backlog.reserve(1 << 20, rig.now.mono);
+            kept = Some(rig.use_up(&rig.shared.backlog.answers));
             rig.send(1, &Request::MultiRead(vec![get("/", false); 5_000]));
         }
         Delay::Overload => {
@@ -80,7 +82,7 @@ fn each_delay_treats_pings_and_the_session_as_its_rule_says() {
         (Delay::Place, true, true),
         (Delay::RateLimit, true, false),
         (Delay::BackOff, true, false),
-        (Delay::Login, false, true),
+        (Delay::Login, false, false),
     ];
     assert_eq!(table.map(|(delay, ..)| delay), Delay::ALL);
     for (delay, answers, renews) in table {

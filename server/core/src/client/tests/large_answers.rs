@@ -9,7 +9,7 @@ use zk_jute::records::Id;
 
 use super::*;
 use crate::client::CloseReason;
-use crate::tree::memory_for_read;
+use crate::tree::ReadCost;
 
 const NODES: usize = 4_000;
 const LIMIT: usize = 2 << 20;
@@ -71,7 +71,7 @@ fn no_read_takes_more_than_it_has_reserved() {
     let member = member();
     for read in large_reads() {
         let body = Writer::build(|w| read.0.encode(w));
-        let reserved = memory_for_read(&member.shared, &Rules::default(), SESSION, read.1, &body);
+        let reserved = ReadCost::of(&member.shared, &Rules::default(), SESSION, read.1, &body).own;
         let mut rig = asking(&member, &read);
         let peak = measure(|| rig.drive()).bytes_max as usize;
         assert!(
@@ -101,7 +101,7 @@ fn any_mix_of_large_reads_stays_within_the_limit_and_each_client_that_reads_is_a
                     let closing = rig.conn.closing();
                     assert!(closing.is_none() || !reads, "seed {seed}: {closing:?}");
                     assert!(
-                        matches!(closing, None | Some(CloseReason::HoldsLargeAnswer | CloseReason::Idle(_))),
+                        matches!(closing, None | Some(CloseReason::HoldsMemory | CloseReason::Idle(_))),
                         "{closing:?}"
                     );
                     closing.is_none()
@@ -134,7 +134,10 @@ fn turn(rig: &mut Rig, reads: bool) {
         rig.conn.on_progress(rig.now);
     }
     rig.drive();
-    if reads {
-        rig.output();
+    // 5 Mbit/s, however small the output is.
+    let mut taken = 0;
+    while reads && taken < OUTPUT && !rig.conn.output().is_empty() {
+        taken += rig.output().len();
+        rig.drive();
     }
 }

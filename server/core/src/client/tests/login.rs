@@ -77,7 +77,8 @@ fn a_member_catches_up_before_it_refuses_a_password() {
     for (comes, err) in [(true, ErrorCode::Ok), (false, ErrorCode::SessionClosedRequireAuth)] {
         let mut rig = Rig::connected_with(|config| {
             config.rules.required_schemes = vec!["chroot".into()];
-            config.is_chroot_login = |tree, _| tree.node("/record").is_some();
+            config.chroots_of =
+                |tree, _| tree.node("/record").map(|_| "/app".to_owned()).into_iter().collect();
         });
         rig.create("/before");
         rig.send(-4, &Request::Auth { kind: 0, scheme: "digest".into(), auth: "app:secret".into() });

@@ -3,7 +3,8 @@
 use zk_jute::ErrorCode;
 
 use super::*;
-use crate::client::{CREDIT_LEAST, CloseReason};
+use crate::client::CloseReason;
+use crate::pool::{Claim, Pool};
 
 impl Rig {
     /// Sends and drives until the connection has nothing more.
@@ -29,6 +30,14 @@ impl Rig {
         assert!(self.conn.next_deadline().is_some_and(|deadline| deadline <= self.now.mono));
         self.conn.on_tick(self.now);
         self.drive();
+    }
+
+    /// Makes each claim beyond 128 KiB wait.
+    pub(super) fn use_up(&self, pool: &Arc<Pool>) -> Claim {
+        let mut claim = Claim::on(pool);
+        pool.set_limit(512 << 10);
+        assert!(claim.take(1 << 20, self.now.mono, std::task::Waker::noop()));
+        claim
     }
 
     /// Another connection to the same tree.
@@ -178,10 +187,10 @@ fn a_stalled_client_goes_when_its_answer_holds_too_much_of_the_old_tree() {
         } else {
             rig.fill("/a", 0);
         }
-        rig.pass(950);
+        (0..18).for_each(|_| rig.pass(50));
         assert!(rig.shared.backlog.is_tight() && rig.conn.closing().is_none(), "lists: {lists}");
         rig.pass(50);
-        assert_eq!((rig.conn.closing(), rig.shared.backlog.bytes()), (Some(&CloseReason::HoldsOldNodes), 0));
+        assert_eq!((rig.conn.closing(), rig.shared.backlog.bytes()), (Some(&CloseReason::HoldsMemory), 0));
     }
 }
 
@@ -226,21 +235,21 @@ fn at_the_limit_of_watches_the_client_with_most_gets_no_more() {
 fn a_request_beyond_the_allowance_waits_for_credit_and_its_session_lives() {
     let mut rig = Rig::connected_with(|config| config.request_allowance = 1000);
     let large = Request::SetData { path: "/a".into(), data: Some(vec![0; 200_000].into()), version: -1 };
+    let other = rig.use_up(&rig.shared.requests);
     rig.send(1, &set("/a"));
     rig.send(2, &large);
     rig.send(3, &large);
-    let wanted = rig.conn.credit_wanted();
-    assert!(rig.sent() == [1] && wanted > 200_000 && !rig.conn.wants_input());
+    assert!(rig.sent() == [1] && !rig.conn.wants_input());
     rig.reply(1, 0, Response::Empty);
     (0..10).for_each(|_| rig.pass(2500));
     assert_eq!(rig.conn.closing(), None);
-    rig.conn.grant_credit(wanted);
+    drop(other);
     rig.drive();
-    assert!(rig.sent() == [2] && rig.conn.take_spare_credit() <= 1000);
+    assert_eq!(rig.sent(), [2]);
     rig.reply(2, 0, Response::Empty);
     assert_eq!(rig.sent(), [3], "the credit of an answered request serves the next one");
     rig.reply(3, 0, Response::Empty);
-    assert!(rig.conn.take_spare_credit() >= wanted - 1000 && wanted >= CREDIT_LEAST);
+    rig.use_up(&rig.shared.requests);
 }
 
 #[test]
@@ -249,11 +258,11 @@ fn neither_a_length_alone_nor_a_client_without_a_session_gets_credit() {
     let mut rig = Rig::connected_with(allowance);
     rig.input.extend_from_slice(&900_000_i32.to_be_bytes());
     rig.drive();
-    assert!(rig.conn.credit_wanted() == 0 && rig.conn.wants_input());
+    assert!(rig.conn.admitted_len() == 0 && rig.conn.wants_input());
     let mut rig = Rig::with(allowance);
     rig.feed(&[0; 2000]);
     assert_eq!(
-        (rig.conn.closing(), rig.conn.credit_wanted()),
+        (rig.conn.closing(), rig.conn.admitted_len()),
         (Some(&CloseReason::LongConnectRequest(2000)), 0)
     );
 }

@@ -2,6 +2,7 @@
 
 mod bounds;
 mod brief;
+mod chroots;
 mod delays;
 mod handshake;
 mod large_answers;
@@ -10,6 +11,7 @@ mod memory;
 mod order;
 mod pipelining;
 mod requests;
+mod sharing;
 mod tenants;
 
 use std::sync::Arc;
@@ -88,7 +90,7 @@ impl Rig {
     }
 
     fn drive(&mut self) {
-        self.conn.drive(self.now, &mut self.input);
+        self.conn.drive_alone(self.now, &mut self.input);
     }
 
     fn send(&mut self, xid: i32, request: &Request) {

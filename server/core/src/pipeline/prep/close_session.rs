@@ -2,8 +2,8 @@
 //! be read back (ZOOKEEPER-4306, ZOOKEEPER-2101).
 //!
 //! Upstream lists every ephemeral of the session in one `closeSession`; a list longer than what members accept stops the
-//! whole ensemble, and again at each start. Here the ephemerals of a large session go first, in multis that each fit, and
-//! the `closeSession` lists the rest. `tree/closing.rs` makes that outlive a leader.
+//! whole ensemble, and again at each start. Here a list that does not fit is left out. Only a session that upstream cannot end
+//! at all loses its nodes first, in multis that each fit. `tree/closing.rs` makes that outlive a leader.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,8 +12,6 @@ use zk_jute::OpCode;
 use zk_jute::txn::{LoggedTxn, Txn, TxnDigest};
 
 use super::Step;
-use super::next_leaders::NextLeaders;
-use crate::mutants::mutant;
 use crate::tree::{SPLIT_CXID, require_owner};
 
 /// Bytes of a transaction around its list: header (8 + 4 + 8 + 8 + 4), count, digest.
@@ -31,12 +29,12 @@ impl Step<'_> {
         self.overlay.checkpoint();
         self.sessions.set_closing(self.request.session);
         let (session, max_buffer) = (self.request.session, self.rules.max_buffer);
-        let piece = if mutant!("close_in_one_step") { usize::MAX - 1 } else { self.rules.step_nodes };
-        let most = self.next_leaders.nodes_at_once(self.tree, session, self.rules).unwrap_or(piece);
+        let piece = self.rules.step_nodes;
+        let most = if self.tree.closes_at_once(session, self.rules) { usize::MAX / 2 } else { piece };
         let paths = self.overlay.ephemerals(self.tree, session, most + 1);
         let listed: usize = FRAME + paths.iter().map(|path| LISTED + path.len()).sum::<usize>();
         let is_long = self.rules.close_session_txn && listed > max_buffer && paths.len() > 1;
-        if paths.len() > most || is_long && self.next_leaders != NextLeaders::Older {
+        if paths.len() > most {
             return self.delete_all(&first_piece(paths, piece, max_buffer));
         }
         let paths: Vec<Arc<str>> = paths.into_iter().collect();

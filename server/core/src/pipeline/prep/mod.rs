@@ -16,7 +16,6 @@ mod growth;
 mod guard;
 mod keeper;
 mod multi;
-mod next_leaders;
 mod overlay;
 mod write;
 
@@ -32,7 +31,6 @@ use zk_jute::{ErrorCode, OpCode, Reader, ServerId, SessionId, Zxid};
 use self::allowance::Allowance;
 pub use self::guard::{Guard, WriteRoom};
 pub use self::keeper::keeper_answer;
-pub use self::next_leaders::NextLeaders;
 use self::overlay::Overlay;
 use crate::config::{Membership, Rules};
 use crate::mutants::mutant;
@@ -97,7 +95,6 @@ pub struct Prep {
     next_members: Option<Result<Membership, ErrorCode>>,
     pub guard: Guard,
     over_quota: Option<Arc<str>>,
-    pub next_leaders: NextLeaders,
 }
 
 /// What the checks of one transaction look at.
@@ -112,7 +109,6 @@ struct Step<'a> {
     request: &'a ProposedRequest,
     /// Bytes of data in the operations so far.
     carried: usize,
-    next_leaders: NextLeaders,
     /// By permission.
     permitted: RefCell<AclVerdicts<i32>>,
     working: &'a mut dyn FnMut(),
@@ -124,14 +120,7 @@ impl Prep {
     /// Nothing outstanding.
     pub fn new(rules: Rules) -> Self {
         let overlay = Overlay::new(&rules);
-        Self {
-            overlay,
-            rules,
-            next_members: None,
-            guard: Guard::default(),
-            over_quota: None,
-            next_leaders: NextLeaders::KnowPieces,
-        }
+        Self { overlay, rules, next_members: None, guard: Guard::default(), over_quota: None }
     }
 
     /// Sets what the next `reconfig` makes of the members, or its error. The leader calls this, because only it knows
@@ -213,7 +202,7 @@ impl Prep {
         let (nodes, bytes) = (self.rules.atomic_nodes(), self.rules.atomic_nodes() * USUAL_PART);
         let is_long_close = request.op == OpCode::CloseSession as i32
             && tree.ephemerals_count_of(request.session) > nodes
-            && self.next_leaders.nodes_at_once(tree, request.session, &self.rules).is_some();
+            && tree.closes_at_once(request.session, &self.rules);
         if is_long_close || request.body.len() > bytes && request.parsed_bytes() > bytes {
             return None;
         }
@@ -245,7 +234,6 @@ impl Prep {
             over_quota: &mut self.over_quota,
             request,
             carried: 0,
-            next_leaders: self.next_leaders,
             permitted: RefCell::default(),
             working,
             zxid: next_zxid,

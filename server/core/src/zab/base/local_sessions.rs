@@ -38,13 +38,21 @@ impl Ctx<'_> {
                     let tree = self.base.shared.tree.read();
                     local.tracker.create(timeout_ms, self.now, |id| tree.session_timeout(id).is_some())
                 };
-                self.base.clients.attach(session, PendingSession { conn, timeout_ms }, self.out);
+                self.base.clients.attach(
+                    session,
+                    PendingSession { conn, timeout_ms, since: self.now.mono },
+                    self.out,
+                );
                 None
             }
             ClientCommand::Reattach { session, timeout_ms }
                 if local.tracker.touch(session, timeout_ms, self.now) =>
             {
-                self.base.clients.attach(session, PendingSession { conn, timeout_ms }, self.out);
+                self.base.clients.attach(
+                    session,
+                    PendingSession { conn, timeout_ms, since: self.now.mono },
+                    self.out,
+                );
                 None
             }
             ClientCommand::Touch { session, timeout_ms }

@@ -74,11 +74,11 @@ impl Clients {
         }
         self.in_turn.clear();
         (self.outstanding, self.outstanding_bytes) = (0, 0);
-        for PendingSession { conn, timeout_ms } in std::mem::take(&mut self.creating).into_values() {
+        for PendingSession { conn, timeout_ms, .. } in std::mem::take(&mut self.creating).into_values() {
             commands.push((conn, ClientCommand::CreateSession { timeout_ms }));
         }
         // Only handshakes ask again. An established connection would take its session from a newer one.
-        for (session, (PendingSession { conn, timeout_ms }, _)) in std::mem::take(&mut self.reattaching) {
+        for (session, (PendingSession { conn, timeout_ms, .. }, _)) in std::mem::take(&mut self.reattaching) {
             commands.push((conn, ClientCommand::Reattach { session, timeout_ms }));
         }
         if mutant!("held_sessions_revalidated") {

@@ -58,6 +58,7 @@ impl Waiting {
 pub(crate) struct PendingSession {
     pub conn: ConnId,
     pub timeout_ms: i32,
+    pub since: Instant,
 }
 
 /// The time between two leaders.
@@ -114,10 +115,10 @@ impl Clients {
         }
     }
 
-    /// The sessions that wait for their creation or resumption, with their timeouts.
-    pub(crate) fn handshakes(&self) -> impl Iterator<Item = (SessionId, i32)> {
+    /// The sessions that wait for their creation or resumption.
+    pub(crate) fn handshakes(&self) -> impl Iterator<Item = (SessionId, PendingSession)> {
         let resuming = self.reattaching.iter().map(|(session, (pending, _))| (session, pending));
-        self.creating.iter().chain(resuming).map(|(session, pending)| (*session, pending.timeout_ms))
+        self.creating.iter().chain(resuming).map(|(session, pending)| (*session, *pending))
     }
 
     /// The leader has answered whether the session is valid.

@@ -34,7 +34,11 @@ impl Leader {
                     self.answer_expired(ctx, session, Answer::ExpiredHere(conn));
                     return Ok(());
                 }
-                ctx.base.clients.reattaching(session, PendingSession { conn, timeout_ms }, ctx.out);
+                ctx.base.clients.reattaching(
+                    session,
+                    PendingSession { conn, timeout_ms, since: ctx.now.mono },
+                    ctx.out,
+                );
                 match self.log_resumption(ctx, session)? {
                     Some(zxid) => ctx.base.clients.reattach_at(session, zxid),
                     None => ctx.base.clients.reattached(session, true, ctx.out),

@@ -4,8 +4,6 @@ use zk_jute::quorum::{PacketType, QuorumPacket};
 use zk_jute::{ServerId, Zxid};
 
 use super::Leader;
-use crate::mutants::mutant;
-use crate::pipeline::NextLeaders;
 use crate::zab::additions::{PROVEN, TreeReport, add_floors};
 use crate::zab::base::{Ctx, RoleEnd, RoleResult};
 use crate::zab::heartbeat::of_round;
@@ -129,21 +127,6 @@ impl Leader {
                 .base
                 .quorum()
                 .is_quorum(serving().filter(|handler| handler.follower).map(|handler| handler.sid))
-    }
-
-    /// Finds out whether each voter could go on with a close in pieces. A voter that is down may come back as a Java server or an earlier release.
-    pub(super) fn note_voters(&mut self, ctx: &Ctx<'_>) {
-        let as_leader = |voter: ServerId| match self.link_of(voter).and_then(|link| self.handlers.get(&link))
-        {
-            Some(handler) if handler.knows_pieces || mutant!("pieces_beside_older_voters") => {
-                NextLeaders::KnowPieces
-            }
-            Some(_) => NextLeaders::Older,
-            None => NextLeaders::Unknown,
-        };
-        let others = ctx.base.quorum().voters().into_iter().filter(|voter| *voter != ctx.base.my_id());
-        let next = others.map(as_leader).max().unwrap_or(NextLeaders::KnowPieces);
-        self.primary.iter_mut().for_each(|primary| primary.set_next_leaders(next));
     }
 
     /// This member, and the synced followers that pass `test`.

@@ -362,7 +362,6 @@ impl Leader {
 
     /// Sends UPTODATE. A learner with another tree then leaves, to replace its data.
     pub(crate) fn admit(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
-        self.note_voters(ctx);
         let Some(up_to_date) = self.handlers.get(&link).map(|handler| self.up_to_date(handler)) else {
             return;
         };
@@ -483,7 +482,6 @@ impl Leader {
             self.ping(ctx);
             let round = self.rounds.next() - 1;
             self.handlers.values_mut().for_each(|handler| handler.ping_beside(ctx, round));
-            self.note_voters(ctx);
         }
         // A session expires only when a quorum has reported its sessions after the deadline.
         let expiry = self.primary.as_ref().and_then(Primary::next_expiry);

@@ -123,7 +123,6 @@ impl Leader {
             handler.accepted_epoch = accepted;
             handler.state = HandlerState::Introduced;
         }
-        self.note_voters(ctx);
         let voter = packet.kind == PacketType::FollowerInfo && ctx.base.quorum().is_voter(info.server_id);
         match self.phase {
             Phase::Discovery => self.choose_epoch(ctx)?,

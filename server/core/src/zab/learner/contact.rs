@@ -107,9 +107,14 @@ impl Learner {
             let worked = if ctx.base.journal.has_applicable() { now } else { ctx.base.last_logged_at };
             self.last_heard = self.last_heard.max(worked);
         }
-        // A client sends no ping during its handshake, which may wait behind data.
-        if !mutant!("handshake_renews_nothing") {
-            ctx.base.clients.handshakes().for_each(|(session, timeout_ms)| self.touch(session, timeout_ms));
+        // A client sends no ping during its handshake, which may wait behind data. A client that needs a login may be refused
+        // afterwards, so only a long wait counts for it.
+        let least_ms =
+            if ctx.base.config.rules.required_schemes.is_empty() { 0 } else { timing.silence_ms / 2 };
+        for (session, pending) in ctx.base.clients.handshakes() {
+            if now.ms_since(pending.since) >= least_ms && !mutant!("handshake_renews_nothing") {
+                self.touch(session, pending.timeout_ms);
+            }
         }
         let mut end = self.last_heard.plus_ms(ctx.base.ticks_ms(ctx.base.config.sync_limit));
         if end <= now {

@@ -30,7 +30,11 @@ impl Learner {
         match command {
             ClientCommand::CreateSession { timeout_ms } => self.create_session(ctx, conn, timeout_ms),
             ClientCommand::Reattach { session, timeout_ms } => {
-                ctx.base.clients.reattaching(session, PendingSession { conn, timeout_ms }, ctx.out);
+                ctx.base.clients.reattaching(
+                    session,
+                    PendingSession { conn, timeout_ms, since: ctx.now.mono },
+                    ctx.out,
+                );
                 if let Some(master) = &mut self.master {
                     master.revalidating_here(session);
                 }
@@ -51,7 +55,7 @@ impl Learner {
             let tree = ctx.base.shared.tree.read();
             self.sessions.next_id(|id| tree.session_timeout(id).is_some())
         };
-        ctx.base.clients.creating(session, PendingSession { conn, timeout_ms });
+        ctx.base.clients.creating(session, PendingSession { conn, timeout_ms, since: ctx.now.mono });
         self.open_session(ctx, session, timeout_ms);
     }
 

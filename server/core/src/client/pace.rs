@@ -1,0 +1,46 @@
+//! Whether a client is slow to send a request or to take an answer. A slow client loses its connection if it holds memory that
+//! others need, whatever that memory is for.
+
+use crate::time::Instant;
+
+const LOOK_EVERY_MS: u64 = 50;
+/// A client is slow if it moves fewer than `BYTES` in so many looks: 1 Mbit/s. A server without CPU looks less often, and so
+/// does not blame the client.
+const LOOKS: u32 = 20;
+const BYTES: usize = 128 << 10;
+
+#[derive(Debug, Default)]
+pub(super) struct Pace {
+    look_at: Option<Instant>,
+    looks: u32,
+    bytes: usize,
+}
+
+impl Pace {
+    /// Call it at the end of a turn.
+    pub(super) fn set_waiting(&mut self, waits_for_client: bool, now: Instant) {
+        if waits_for_client {
+            self.look_at.get_or_insert(now.plus_ms(LOOK_EVERY_MS));
+        } else {
+            *self = Self::default();
+        }
+    }
+
+    pub(super) const fn moved(&mut self, bytes: usize) {
+        self.bytes += bytes;
+        if self.bytes >= BYTES {
+            (self.looks, self.bytes) = (0, 0);
+        }
+    }
+
+    pub(super) const fn deadline(&self) -> Option<Instant> {
+        self.look_at
+    }
+
+    /// If a look is due: whether the client is slow.
+    pub(super) fn look(&mut self, now: Instant) -> Option<bool> {
+        self.look_at.take_if(|at| *at <= now)?;
+        self.looks = self.looks.saturating_add(1);
+        Some(self.looks >= LOOKS)
+    }
+}

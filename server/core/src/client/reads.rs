@@ -1,0 +1,115 @@
+//! When and where the next read of a connection runs. It may wait for memory or for the next turn, or go to another thread.
+
+use std::sync::{Arc, Weak};
+
+use parking_lot::Mutex;
+use zk_jute::{ErrorCode, OpCode, Zxid};
+
+use super::departure::Mobility;
+use super::fifo::Read;
+use super::long_work::{Caller, LongRead, LongWork, NextRead};
+use super::unwritten::Reply;
+use super::{ClientConn, CloseReason};
+use crate::shared::Service;
+use crate::time::{Instant, Now};
+use crate::tree::{Answer, ReadCost, ReadReply};
+
+/// The longest body that a packet can have.
+const BODY_MAX: usize = i32::MAX as usize - 20;
+
+impl ClientConn {
+    /// Work for a thread that serves no sockets. The owner of the socket must ask after each call that drives or closes.
+    pub fn take_long_work(&mut self) -> Option<Box<LongWork>> {
+        self.long_work.take()
+    }
+
+    /// Takes turns and does the long work, until the connection waits. For a thread that serves no other connection.
+    pub fn drive_alone(&mut self, now: Now, input: &mut bytes::BytesMut) {
+        self.drive(now, input);
+        while self.take_long_work().map(|work| work.run()).is_some() || self.has_more() {
+            self.drive(now, input);
+        }
+    }
+
+    pub(super) const fn read_is_away(&self) -> bool {
+        matches!(self.next_read, NextRead::Away(_))
+    }
+
+    pub(super) fn hand_over(&mut self, read: Weak<Mutex<LongRead>>) {
+        let (shared, config, waker) = (self.shared.clone(), self.config.clone(), self.waker.clone());
+        self.long_work = Some(Box::new(LongWork { shared, config, caller: self.caller(), read, waker }));
+    }
+
+    fn caller(&self) -> Caller {
+        let is_proxy = self.mobility != Mobility::Fixed;
+        Caller { conn: self.conn, session: self.session, chroots: self.chroots.clone(), is_proxy }
+    }
+
+    /// True if the next request cannot be answered now. Otherwise a read has the memory for its answer.
+    pub(super) fn next_step_waits(&mut self, now: Now) -> bool {
+        if let NextRead::Away(read) = &self.next_read {
+            return read.lock().found.is_none();
+        }
+        if self.withholds_reads() {
+            return true;
+        }
+        let Some(read @ Read { op, body: Ok(body), .. }) = self.fifo.next_read() else { return false };
+        if self.has_more() || self.flow.waits_for_answer_memory() {
+            return true;
+        }
+        let (rules, backlog) = (&self.config.rules, &self.shared.backlog);
+        let cost = match std::mem::take(&mut self.next_read) {
+            NextRead::Weighed(cost) => cost,
+            _ => ReadCost::of(&self.shared, rules, self.session, *op, body),
+        };
+        let is_long = cost.work > rules.atomic_nodes();
+        let fits = !backlog.is_full() || cost.own.max(cost.shared) <= backlog.answers.share();
+        if !fits || cost.own == 0 {
+            self.unwritten.reserved.withdraw();
+        }
+        if !fits || cost.own > 0 && !self.unwritten.reserved.take(cost.own, now.mono, &self.waker) {
+            self.flow.wait_for_answer_memory(now.mono);
+            self.next_read = if is_long { NextRead::Weighed(cost) } else { NextRead::Unseen };
+            return true;
+        }
+        self.turn_left = self.turn_left.saturating_sub(cost.work);
+        if is_long {
+            let read = Arc::new(Mutex::new(LongRead { asked: Some(read.clone()), found: None }));
+            self.hand_over(Arc::downgrade(&read));
+            self.next_read = NextRead::Away(read);
+        }
+        is_long
+    }
+
+    pub(super) fn read(&mut self, now: Now, since: Instant, read: Read) {
+        let (xid, op) = (read.xid, read.op);
+        let found = match (std::mem::take(&mut self.next_read), self.read_keeper_node(&read)) {
+            (_, Some(response)) => {
+                Some((ReadReply::without_tree(&self.shared, Ok(Answer::Whole(response))), None))
+            }
+            (NextRead::Away(read), None) => read.lock().found.take(),
+            (NextRead::Unseen | NextRead::Weighed(_), None) => None,
+        };
+        let (ReadReply { zxid, result, events }, path) =
+            found.unwrap_or_else(|| self.caller().read(&self.shared, &self.config, read));
+        // The member may have released its tree since the request came.
+        if zxid == Zxid::ZERO && self.shared.service() == Service::Nothing {
+            return self.close(CloseReason::NotServing);
+        }
+        let result = match result {
+            // Clients ignore the error of this request, and would wait for their events for ever.
+            Err(ErrorCode::SystemError) if matches!(op, OpCode::SetWatches | OpCode::SetWatches2) => {
+                return self.close(CloseReason::NoRoomForWatches);
+            }
+            Ok(Answer::InPieces(pieces)) if pieces.encoded_len() > BODY_MAX => {
+                Err(ErrorCode::MarshallingError)
+            }
+            other => other,
+        };
+        let (missed, result) = (events.into_iter(), result.map_err(|code| code as i32));
+        self.write_reply(now, Reply { since, xid, op: op as i32, zxid, missed, path, result });
+        if !self.unwritten.is_some() {
+            self.unwritten.clear();
+        }
+    }
+}

@@ -1,0 +1,68 @@
+"""Applications with the passwords of chroots: what a refusal ends, and what `enforceChroots` allows."""
+
+import contextlib
+import time
+
+import pytest
+from kazoo.exceptions import NoAuthError, RolledBackError
+from zkharness import largest, wire
+from zkharness.clients import client
+from zkharness.logins import Logins, logged_in
+from zkharness.servers import OURS, wait_until
+
+LOGIN_REQUIRED = -124
+
+
+@pytest.fixture
+def logins(make_ensemble):
+    found = Logins(make_ensemble([OURS] * 3))
+    found.ensemble.start()
+    found.give("/apps/a", "a:old")
+    return found
+
+
+def test_an_expired_password_loses_its_lock_although_its_client_resumes(logins):
+    """Fault: each resumption renewed the session."""
+    members = logins.ensemble.members
+    old = logged_in(members[0], "a:old", 3000)
+    largest.done(old, "create", wire.create("/apps/a/lock", b"", wire.EPHEMERAL))
+    logins.give("/apps/a", "a:new")
+
+    def is_free():
+        for member in members:
+            with contextlib.suppress(wire.Closed, OSError), contextlib.closing(wire.Connection(member.port, 3000, old.session, old.password)) as again:
+                again.call("auth", wire.auth("digest", b"a:old"), wire.XID_AUTH)
+                again.call("ping", xid=wire.XID_PING)
+        return not successor.exists("/apps/a/lock")
+
+    with client(logins.ensemble.hosts, auth_data=[("digest", "a:new")]) as successor:
+        wait_until(is_free, 60, "the lock is free", pause_s=0.1)
+    assert 'the password of user "a" has expired' in "".join(member.log.read_text() for member in members).replace("\\", "")
+
+
+def test_the_failed_attempts_of_a_stranger_end_no_session(logins):
+    with client(logins.ensemble.hosts, timeout=6, auth_data=[("digest", "a:old")]) as owner:
+        owner.create("/apps/a/lock", ephemeral=True)
+        identity = owner.client_id
+        for member in logins.ensemble.members * 3:
+            with contextlib.suppress(wire.Closed), contextlib.closing(wire.Connection(member.port, 6000, *identity)) as stranger:
+                assert stranger.call("closeSession").error == LOGIN_REQUIRED
+            time.sleep(0.8)
+            wait_until(lambda: owner.connected, 30, "the owner is back")
+        assert owner.exists("/apps/a/lock").ephemeralOwner == identity[0]
+
+
+@pytest.mark.parametrize(("chroot", "prefix"), [("/apps/a", ""), ("", "/apps/a")])
+def test_the_recipes_of_kazoo_work_in_a_chroot(logins, chroot, prefix):
+    with client(logins.ensemble.hosts + chroot, auth_data=[("digest", "a:old")]) as zk:
+        zk.create(f"{prefix}/x/y/z", makepath=True)
+        with zk.Lock(f"{prefix}/locks/one"):
+            zk.LockingQueue(f"{prefix}/queue").put_all([b"1", b"2"])
+        assert zk.LockingQueue(f"{prefix}/queue").get() == b"1"
+        if not chroot:
+            with pytest.raises(NoAuthError):
+                zk.create("/keeper")
+            both = zk.transaction()
+            both.create("/apps/a/inside")
+            both.create("/apps/outside")
+            assert [type(result) for result in both.commit()] == [RolledBackError, NoAuthError] and not zk.exists("/apps/a/inside")

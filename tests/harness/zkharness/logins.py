@@ -1,0 +1,32 @@
+"""An ensemble on this machine that requires the passwords of chroots, as the production example does."""
+
+import json
+from urllib.request import Request, urlopen
+
+from . import wire
+from .ports import free_port
+from .servers import Ensemble, Member
+
+
+class Logins:
+    """Create it before the members start."""
+
+    def __init__(self, ensemble: Ensemble) -> None:
+        self.ensemble, self.admin_ports = ensemble, {member: free_port() for member in ensemble.members}
+        for member, port in self.admin_ports.items():
+            (member.directory / "token").write_text("the-token\n")
+            lines = ["admin.enableServer=true", f"admin.serverPort={port}", f"admin.actsTokenFile={member.directory}/token"]
+            lines += ["enforce.auth.enabled=true", "enforce.auth.schemes=chroot", "enforceChroots=true"]
+            member.config.write_text(member.config.read_text().replace("admin.enableServer=false", "\n".join(lines)))
+
+    def give(self, path: str, login: str) -> None:
+        """As the operator does for a `ZkNode`. An earlier password expires at once."""
+        body = json.dumps({"ensure": {"path": path, "owner": login, "acl": [], "quota": {}, "previous_password_seconds": 0}}).encode()
+        headers = {"Authorization": "Bearer the-token", "Content-Type": "application/json"}
+        urlopen(Request(f"http://127.0.0.1:{self.admin_ports[self.ensemble.leader()]}/operator/chroot", body, headers), timeout=30).close()
+
+
+def logged_in(member: Member, login: str, timeout_ms: int = 20_000) -> wire.Connection:
+    connection = wire.Connection(member.port, timeout_ms)
+    assert connection.call("auth", wire.auth("digest", login.encode()), wire.XID_AUTH).error == 0
+    return connection
