@@ -111,7 +111,8 @@ def test_volumes_that_all_went_back_degrade_the_ensemble_until_the_user_acknowle
     assert f"had committed {committed}" in message
     wait_until(lambda: "WritesLost" in namespace.reasons("zoo"), 30, "the event", pause_s=0.5)
     assert f'zk_ensemble_writes_lost{{namespace="{namespace.name}",ensemble="zoo"}} 1' in operator.get("/metrics")
-    story.reach("volumes-went-back")
+    # All pods were down for the restore. If that took a minute, QuorumLost has fired, and must have ended.
+    story.reach("volumes-went-back").follows_a_fault = True
     assert committed in Runbook(zoo, story.folder).run("Alerts about data", "zk acknowledge")
     zoo.wait_reason("Degraded", "AsExpected")
     story.assert_pages_ended()

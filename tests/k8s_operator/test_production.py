@@ -117,12 +117,12 @@ def undelete(site: Site) -> None:
 
 def diverge(site: Site) -> None:
     wrong = Volume(site.namespace, site.zoo.follower())
-    site.cli("create", "/in-memory-a")
+    site.cli("create", "/curator/in-memory-a")
     assert wait_until(lambda: wrong.corrupt_memory(b"in-memory-a", b"in-memory-b"), 10, "the member has the node")
     # The wrong member must not be the one that takes this write.
     leader = site.zoo.pods()[site.zoo.leader()]["status"]["podIP"]
     with client(f"{leader}:2281", use_ssl=True, ca=site.authority.trust["pem"], auth_data=[("digest", "curator:second")]) as zk:
-        zk.set("/in-memory-a", b"shows the difference")
+        zk.set("/curator/in-memory-a", b"shows the difference")
     site.zoo.wait_resynced(wrong.pod)
 
 

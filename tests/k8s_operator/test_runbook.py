@@ -33,8 +33,7 @@ NOT_RUN = {
     'kubectl describe certificate -n "$NAMESPACE"': "this test does not install cert-manager",
     'kubectl exec "$POD" -n "$NAMESPACE" -- mv /var/lib/zookeeper/data/version-2 /var/lib/zookeeper/data/damaged': "only a server of 0.1.0 needs it",
     'kubectl zk resync "$ENSEMBLE" "$POD" -n "$NAMESPACE"': "test_alerts.py runs it from the page",
-    'kubectl exec "$POD" -n "$NAMESPACE" -- zk-server resync --config /etc/zookeeper/zoo.cfg': "the test without an operator runs it",
-    'kubectl annotate zke "$ENSEMBLE" -n "$NAMESPACE" zkensemble.dev/resync-': "the test without an operator runs it",
+    'kubectl zk resync "$ENSEMBLE" "$POD" -n "$NAMESPACE" --direct': "the test without an operator runs it",
 }
 # `Volume.offline` cordons a node. Without this lock, one procedure can uncordon the node while another needs the cordon.
 CORDON = threading.Lock()

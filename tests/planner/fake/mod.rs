@@ -396,9 +396,11 @@ impl Fake {
     }
 
     /// Records the memory limit of the present template.
-    fn note_memory_limit(&mut self) {
+    pub(crate) fn note_memory_limit(&mut self) {
         let limits = self.ensemble.spec.resources.as_ref().and_then(|resources| resources.limits.as_ref());
-        if let Some(bytes) = limits.and_then(|limits| limits.get("memory")?.0.parse().ok()) {
+        if let Some(bytes) = limits
+            .and_then(|limits| u64::try_from(zk_crd::thousandths(&limits.get("memory")?.0)?.1 / 1000).ok())
+        {
             self.memory_limits.extend(Stage::all().map(|stage| (Revision::at(&self.ensemble, stage), bytes)));
         }
     }
