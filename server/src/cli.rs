@@ -160,7 +160,7 @@ pub enum Command {
         #[command(flatten)]
         ask: AskArgs,
     },
-    /// Let the leader hand over to this member, or to the best candidate. The old leader stays in the ensemble.
+    /// Hand the lead over to another member. Run it on the leader. The old leader stays in the ensemble.
     Resign {
         #[command(flatten)]
         ask: AskArgs,

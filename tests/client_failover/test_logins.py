@@ -1,6 +1,7 @@
 """Applications with the passwords of chroots: what a refusal ends, and what `enforceChroots` allows."""
 
 import contextlib
+import subprocess
 import time
 
 import pytest
@@ -8,7 +9,7 @@ from kazoo.exceptions import NoAuthError, RolledBackError
 from zkharness import largest, wire
 from zkharness.clients import client
 from zkharness.logins import Logins, logged_in
-from zkharness.servers import OURS, wait_until
+from zkharness.servers import OURS, Member, command, wait_until
 
 LOGIN_REQUIRED = -124
 
@@ -66,3 +67,9 @@ def test_the_recipes_of_kazoo_work_in_a_chroot(logins, chroot, prefix):
             both.create("/apps/a/inside")
             both.create("/apps/outside")
             assert [type(result) for result in both.commit()] == [RolledBackError, NoAuthError] and not zk.exists("/apps/a/inside")
+
+
+def test_a_host_does_not_start_with_a_confinement_that_would_not_work(tmp_path):
+    member = Member(tmp_path, OURS, settings={"enforceChroots": "true"})
+    done = subprocess.run(command(OURS, member.config), capture_output=True, text=True, timeout=60)
+    assert done.returncode == 2 and "add chroot to enforce.auth.schemes" in done.stdout + done.stderr

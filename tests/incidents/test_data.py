@@ -1,7 +1,6 @@
 """`du`, `history`, `get --at` and `undelete`."""
 
 import shutil
-import subprocess
 import time
 from collections.abc import Callable
 from datetime import UTC, datetime
@@ -12,7 +11,7 @@ from kazoo.client import KazooClient
 from kazoo.security import make_acl, make_digest_acl
 from scene import PASSWORD, Scene, login, session_of
 from zkharness.clients import assert_no_digest_mismatch, client, tree
-from zkharness.servers import JAVA, OURS, Ensemble, Member, server_binary
+from zkharness.servers import JAVA, OURS, Ensemble
 
 PRIVATE = [make_digest_acl("deploy", PASSWORD, all=True), make_acl("ip", "10.0.0.0/8", read=True)]
 
@@ -144,17 +143,6 @@ def test_a_copy_of_the_files_answers_without_members_and_fills_another_ensemble(
         assert content(zk, "/copied") == before
 
 
-def hand_over(ensemble: Ensemble, java: Member) -> None:
-    """An election waits 200 ms for a better vote. On a busy machine, a JVM can need longer to leave its role."""
-    for _ in range(3):
-        command = [server_binary(), "resign", "--config", ensemble.leader().config, f"--successor={java.sid}"]
-        done = subprocess.run(command, capture_output=True, text=True, timeout=120)
-        if ensemble.wait_ready().leader() is java:
-            assert done.returncode == 0, done
-            return
-    pytest.fail(f"{java} has lost three elections: {done}")
-
-
 @pytest.mark.full
 def test_a_java_follower_gets_the_counter_too(stage: Callable[..., Scene], tmp_path: Path) -> None:
     zoo = stage(Ensemble(tmp_path, [OURS, OURS, JAVA]))
@@ -171,7 +159,8 @@ def test_a_java_follower_gets_the_counter_too(stage: Callable[..., Scene], tmp_p
     zoo.text("undelete", "/app", "--at", at, "--apply")
     zoo.settle()
     assert_no_digest_mismatch(zoo.members)
-    hand_over(zoo.ensemble, java)
+    zoo.run("resign", "--successor=3", target=["--config", str(zoo.ensemble.leader().config)])
+    assert zoo.ensemble.wait_ready().leader() is java
     with login(java, "deploy") as zk:
         assert content(zk, "/app") == before
         assert zk.create("/app/queue/item-", sequence=True) == "/app/queue/item-0000000005"

@@ -87,6 +87,8 @@ pub enum Effect {
         from: Zxid,
         until: Zxid,
         most: usize,
+        /// If set, it brings only about so many bytes from the beginning, and not before the link has sent its queue.
+        part: Option<usize>,
     },
     /// Read about `most` bytes of `gap` from the logs, for the damaged member at `link` or for this one. [`crate::input::LinkEvent::Offer`]
     /// brings them.
@@ -148,6 +150,8 @@ pub enum PersistOp {
     /// at once or nothing, older logs gone, crash-safe at every step. It is one operation because this member may have
     /// helped to commit these transactions: at no moment may it hold less than before, or vote with less.
     InstallSnapshot {
+        /// The link on which the image came. The adapter may have written it to a file already.
+        link: Option<LinkId>,
         image: Box<DataTree>,
         current: Epoch,
         /// Contiguous from the image's zxid. Bound: the weight of the journal (`zab/learner/image.rs`).

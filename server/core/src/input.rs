@@ -37,6 +37,8 @@ pub enum Input {
     Client { conn: ConnId, command: ClientCommand },
     /// A notification from another member's election port.
     Vote { from: ServerId, notification: Notification },
+    /// That member has closed its election connection, or an attempt to open one has failed. It is a hint, which only shortens waits.
+    Unreachable(ServerId),
     /// Something happened on a link.
     Link { link: LinkId, event: LinkEvent },
     /// Nothing but time: sent when [`crate::Peer::next_deadline`] has come.

@@ -50,6 +50,7 @@ impl Lane {
             | Input::SnapshotDone { .. }
             | Input::Worked(_)
             | Input::Vote { .. }
+            | Input::Unreachable(_)
             | Input::Tick
             | Input::Drain
             | Input::Act { .. }
@@ -101,10 +102,11 @@ impl Weight {
     }
 
     pub fn of_link(event: &LinkEvent) -> Option<Self> {
-        let LinkEvent::Packet(QuorumPacket { data: Some(data), .. }) = event else { return None };
+        let LinkEvent::Packet(QuorumPacket { data: Some(data), zxid, .. }) = event else { return None };
         let session = SessionId((&data[..]).try_get_i64().ok()?);
         // A resumption ends before the operation of a request would begin. It must keep its place.
-        let op = data.get(REVALIDATE_QUESTION..)?.try_get_i32();
+        let op =
+            data.get(REVALIDATE_QUESTION..)?.try_get_i32().ok().filter(|_| *zxid == QuorumPacket::MAY_PASS);
         Some(op.map_or(Self(session, SHARE + 1), |op| Self::of_request(session, op, data.len())))
     }
 
@@ -266,6 +268,25 @@ mod tests {
 
     fn all(mut lanes: Lanes<&'static str>, accepted: AcceptedInputs) -> Vec<&'static str> {
         std::iter::from_fn(|| lanes.pop(accepted)).collect()
+    }
+
+    /// Fault: a Java follower did not recognize the commit of a write that had passed, and its client waited without end.
+    #[test]
+    fn no_request_of_a_java_learner_passes() {
+        for (zxid, passes) in [(Zxid::NONE, false), (QuorumPacket::MAY_PASS, true)] {
+            let whole = QuorumPacket {
+                kind: PacketType::Request,
+                zxid,
+                data: Some(vec![1; 40].into()),
+                auth_info: None,
+            };
+            for request in [crate::zab::without_payload(whole.clone()), whole] {
+                assert_eq!(
+                    Weight::of_link(&LinkEvent::Packet(request)).map(|weight| weight.1 <= SHARE),
+                    Some(passes)
+                );
+            }
+        }
     }
 
     /// Fault: one write waited for seconds behind the pipelines of other sessions.

@@ -56,12 +56,8 @@ impl Replay {
         let replayed = Replayed { from, fingerprint: tree.fingerprint(), snapshot, ..Replayed::default() };
         Ok(Self { tree, replayed, refuted: None })
     }
-}
 
-impl LogSink for Replay {
-    type Database = (DataTree, Replayed);
-
-    fn txn(&mut self, txn: &LoggedTxn) {
+    pub fn apply(&mut self, txn: &LoggedTxn) {
         if self.refuted.is_some() {
             return;
         }
@@ -81,6 +77,14 @@ impl LogSink for Replay {
             }
             Err(why) => self.refuted = Some(why),
         }
+    }
+}
+
+impl LogSink for Replay {
+    type Database = (DataTree, Replayed);
+
+    fn txn(&mut self, txn: LoggedTxn) {
+        self.apply(&txn);
     }
 
     fn earlier_digest(&mut self, zxid: Zxid, digest: TxnDigest) {

@@ -65,10 +65,12 @@ pub fn carry_out(host: &mut impl Host, op: &PersistOp) -> Result<Persisted, Stor
         PersistOp::WriteCurrentEpoch(epoch) => store.write_current_epoch(*epoch)?,
         PersistOp::Keep(what) => keep(store, what)?,
         PersistOp::Truncate { zxid } => store.truncate(*zxid)?,
-        PersistOp::InstallSnapshot { image, current, tail } => {
+        PersistOp::InstallSnapshot { link, image, current, tail } => {
             let log = tail.iter().map(|(_, body)| body.len() as u64).sum();
-            with_room(host, image, log, |store| {
-                store.install_snapshot(&**image, image.last_processed(), tail, *current)
+            let (transfer, zxid) = (link.map(|link| link.0), image.last_processed());
+            let received = host.store().received_bytes(transfer, zxid);
+            with_room(host, image, received, log, |store| {
+                store.install_received(received.and(transfer), &**image, zxid, tail, *current)
             })?;
         }
         PersistOp::RollLog => store.roll()?,
@@ -168,14 +170,17 @@ fn mark(host: &mut impl Host, mark: &Mark) -> Result<Persisted, StoreError> {
 fn with_room<H: Host>(
     host: &mut H,
     image: &DataTree,
+    received: Option<u64>,
     log: u64,
     install: impl FnOnce(&mut Store<H::Disk>) -> Result<(), StoreError>,
 ) -> Result<(), StoreError> {
     let (space, store) = (host.gauge(), host.store());
     let Some(spare) = store.spare_files() else { return install(store) };
-    let bytes = stream_snapshot(image, image.last_processed(), &mut |_| Ok(()))?;
+    let bytes =
+        if received.is_some() { 0 } else { stream_snapshot(image, image.last_processed(), &mut |_| Ok(()))? };
     report_thinned(&store.remove_spare_files(&spare, bytes, &|| space().has_room_to_install(bytes, log))?);
     install(store)?;
+    let bytes = received.unwrap_or(bytes);
     report_thinned(&store.remove_spare_files(&spare, 0, &|| space().has_room_for_history(bytes))?);
     Ok(())
 }

@@ -31,7 +31,7 @@ pub trait SnapshotSink {
 pub trait LogSink {
     type Database;
     /// Called for each transaction that does not stay in memory, in order.
-    fn txn(&mut self, txn: &LoggedTxn);
+    fn txn(&mut self, txn: LoggedTxn);
     /// Called before [`Self::finish`] if no transaction after the snapshot changes it: the digest that earlier files
     /// have for the same tree.
     fn earlier_digest(&mut self, _zxid: Zxid, _digest: TxnDigest) {}

@@ -81,6 +81,9 @@ pub struct QuorumPacket {
 pub const MAX_PACKET_LEN: usize = 64 << 20;
 
 impl QuorumPacket {
+    /// The zxid of a REQUEST that may pass those of other sessions. A Java learner sends -1, and answers no client whose write has passed.
+    pub const MAY_PASS: Zxid = Zxid::ZERO;
+
     /// Writes the packet as it goes on the wire, without a frame.
     pub fn encode(&self, w: &mut Writer<'_>) {
         w.i32(self.kind as i32);

@@ -46,6 +46,8 @@ pub enum NetEvent {
     Link { link: u64, side: Side },
     /// The election message in flight arrives.
     Vote { from: i64, to: i64 },
+    /// The end of an election connection arrives. It can be later than the votes of the next process.
+    Gone { from: i64, to: i64 },
 }
 
 /// Something that arrived.
@@ -53,6 +55,7 @@ pub enum NetEvent {
 pub enum Delivery {
     Link { node: i64, boot: u64, id: LinkId, link: u64, side: Side, carried: Carried },
     Vote { from: i64, to: i64, bytes: Bytes },
+    Gone { from: i64, to: i64 },
 }
 
 /// Delays of one run; nanoseconds.
@@ -237,6 +240,9 @@ impl Network {
             self.push(now + silence, link, 1 - side, Carried::Closed("connection reset".to_owned()));
             self.forget_if_done(link);
         }
+        for (from, to) in self.votes.keys().copied().filter(|(from, _)| *from == node) {
+            self.due.push((now + silence, NetEvent::Gone { from, to }));
+        }
         self.votes.retain(|(from, _), _| *from != node);
         for (_, channel) in self.votes.iter_mut().filter(|((_, to), _)| *to == node) {
             channel.lose();
@@ -274,6 +280,9 @@ impl Network {
                 let local = state.unreachable;
                 if !local && self.is_stopped(way) { None } else { self.pop(now, link, side) }
             }
+            NetEvent::Gone { from, to } => {
+                (!self.is_stopped((from, to))).then_some(Delivery::Gone { from, to })
+            }
             NetEvent::Vote { from, to } => {
                 let stopped = self.is_stopped((from, to));
                 let channel = self.votes.get_mut(&(from, to))?;
@@ -287,7 +296,7 @@ impl Network {
     pub fn target(&self, event: NetEvent) -> Option<i64> {
         match event {
             NetEvent::Link { link, side } => Some(self.links.get(&link)?.ends[side].node),
-            NetEvent::Vote { to, .. } => Some(to),
+            NetEvent::Vote { to, .. } | NetEvent::Gone { to, .. } => Some(to),
         }
     }
 

@@ -229,6 +229,7 @@ pub fn peer_config(options: &Options, id: i64, boot: u64, disk: &SimDisk) -> Pee
         sync_limits: SyncLimits { snapshots: options.concurrent_syncs, diffs: options.concurrent_syncs },
         snap_count: options.snap_count,
         snap_size_limit: 4 << 30,
+        snapshots_by_cost: false,
         election_min_ms: 50,
         election_max_ms: 500,
         election_finalize_ms: options.finalize_ms,

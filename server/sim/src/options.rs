@@ -141,6 +141,8 @@ pub struct Options {
     pub commit_log_count: usize,
     /// Part of a snapshot that learners get from the logs instead; much more than upstream's, for snapshots are small here.
     pub log_sync_factor: f64,
+    /// A learner writes a snapshot while it arrives, and does not encode its tree again.
+    pub streams_images: bool,
     /// Synchronizations of one kind from which on an observer waits.
     pub concurrent_syncs: usize,
     /// Old snapshots and logs are removed after each new snapshot.
@@ -225,8 +227,7 @@ impl Options {
         let mut prng = Prng::new(seed, "options");
         let (voters, observers, calm, standalone) = choose_ensemble(&mut prng);
         let max_buffer = if prng.chance(200) { 700 } else { zk_jute::consts::JUTE_MAX_BUFFER };
-        let least = prng.between(MS / 10, 2 * MS);
-        let disk_least = prng.between(MS / 10, 4 * MS);
+        let (least, disk_least) = (prng.between(MS / 10, 2 * MS), prng.between(MS / 10, 4 * MS));
         let (spares, mut rules) = members_change(seed, standalone, max_buffer);
         let (acts, act_every) = choose_acts(seed, calm);
         let ((volume, prealloc), (sync_limit, timing)) = (choose_space(seed), choose_timing(seed));
@@ -252,6 +253,7 @@ impl Options {
             hold_connections: Prng::new(seed, "holds").chance(850),
             snap_count: *prng.pick(&[6, 12, 30, 100]).unwrap_or(&30),
             commit_log_count: *prng.pick(&[1, 3, 10, 50, 500]).unwrap_or(&10) as usize,
+            streams_images: Prng::new(seed, "streams").chance(600),
             log_sync_factor: if Prng::new(seed, "logs").chance(500) { 3.0 } else { -1.0 },
             concurrent_syncs: if Prng::new(seed, "syncs").chance(300) { 1 } else { 10 },
             purge: prng.chance(700),

@@ -8,8 +8,10 @@ use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::path::Path;
 
+use bytes::Bytes;
 use zk_core::config::{Membership, OnUnusable};
 use zk_core::effect::{IoId, PersistOp};
+use zk_core::input::LinkId;
 use zk_core::input::{DiskError, Persisted};
 use zk_core::replay::{Replay, Replayed};
 use zk_core::space::{Space, Volume};
@@ -17,10 +19,11 @@ use zk_core::tree::{DataTree, TreeBuilder};
 use zk_executor::{Host, Loaded, disk_error};
 use zk_jute::Zxid;
 use zk_jute::damage::{Gap, Offer};
-use zk_jute::image::{LogSink, UnappliedTail};
+use zk_jute::image::{LogSink, SnapshotSource as _, UnappliedTail};
 use zk_jute::txn::{LoggedTxn, TxnDigest};
 use zk_store::{
-    MIN_RETAIN, MemberFiles, PendingSnapshot, SnapshotWriter, Store, StoreConfig, StoreError, footprint,
+    MIN_RETAIN, MemberFiles, PendingSnapshot, ReceivedPart, SnapshotWriter, Store, StoreConfig, StoreError,
+    footprint,
 };
 
 use crate::disk::SimDisk;
@@ -80,7 +83,7 @@ struct Watched<'a> {
 impl LogSink for Watched<'_> {
     type Database = (DataTree, Replayed);
 
-    fn txn(&mut self, txn: &LoggedTxn) {
+    fn txn(&mut self, txn: LoggedTxn) {
         self.applied.borrow_mut().push(Entry::new(txn.zxid(), &txn.bytes));
         self.replay.txn(txn);
     }
@@ -141,8 +144,16 @@ impl Storage {
     }
 
     /// Reads a part of the history for a learner; `None` if the logs do not have it.
-    pub fn read_history(&self, from: Zxid, until: Zxid, most: usize) -> Option<Vec<LoggedTxn>> {
-        zk_store::read_history(&self.disk, &self.config, from, until, most).ok().flatten()
+    pub fn read_history(
+        &self,
+        from: Zxid,
+        until: Zxid,
+        most: usize,
+        part: Option<usize>,
+    ) -> Option<Vec<LoggedTxn>> {
+        // The logs of a run are too short for parts of the real size.
+        let part = part.map(|part| part.min(400));
+        zk_store::read_history(&self.disk, &self.config, from, until, most, part).ok().flatten()
     }
 
     /// Reads a part of `gap` for a damaged member. Logs are small here, and so is an offer.
@@ -229,6 +240,13 @@ impl Storage {
             self.fail();
             disk_error(&error)
         })
+    }
+
+    /// Writes the `stream` of a SNAP as it came.
+    pub fn receive(&self, link: LinkId, stream: &Bytes, tree: &DataTree) {
+        let database = stream.slice(..stream.len() - 4 - zk_jute::quorum::SNAP_SIGNATURE.len());
+        let parts = [ReceivedPart::Bytes(database), ReceivedPart::End(tree.tail())].into_iter();
+        zk_store::receive_snapshot(&self.disk, &self.config, (link.0, tree.last_processed()), parts);
     }
 
     /// Carries one operation out.

@@ -83,6 +83,7 @@ pub fn as_java(packet: &QuorumPacket) -> QuorumPacket {
         "refill",
         "pieces",
         "holds",
+        "long-diff",
         "proposed",
         "heartbeats",
         "owes-more",

@@ -190,6 +190,7 @@ fn build(settings: &mut Settings, sources: &Sources, initial_text: String) -> Op
         members.as_ref().map(|members| adopted.unwrap_or_else(|| Membership::clone(&members.committed)));
     let memory = read_memory(settings);
     let peer = read_peer(settings, tick_ms, (init_limit, sync_limit), members, my_id, &client, memory);
+    super::rules::check_confinement(settings, &peer.rules, sources.namespace.is_some());
     check_id(settings, my_id, &peer.rules);
     storage.asks_voters = ensemble.as_ref().is_some_and(|all| all.voters().any(|id| id != my_id));
     storage.heals = storage.asks_voters && peer.on_unusable != OnUnusable::Exit;
@@ -432,6 +433,7 @@ fn read_peer(
         sync_limits: read_sync_limits(settings),
         snap_count: settings.number("snapCount").unsigned_abs(),
         snap_size_limit: if snap_kib > 0 { snap_kib.unsigned_abs() * 1024 } else { u64::MAX },
+        snapshots_by_cost: settings.raw("snapCount").or(settings.raw("snapSizeLimitInKb")).is_none(),
         election_min_ms: settings.number("fastleader.minNotificationInterval").unsigned_abs(),
         election_max_ms: settings
             .number_if_set("fastleader.maxNotificationInterval")

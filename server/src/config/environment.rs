@@ -63,9 +63,12 @@ impl Sources {
             let name = canonical(&key);
             let Some(spelling) = java_spelling(&name, &key, is_line) else { continue };
             let text = if settings.place(&name) == origin {
-                format!(
-                    "{key} is read as {name}, and a Java server ignores it here: write {spelling}, or remove it"
-                )
+                let effect = if key == name {
+                    "works in this server".to_owned()
+                } else {
+                    format!("is read as {name}")
+                };
+                format!("{key} {effect}, and a Java server ignores it here: write {spelling}, or remove it")
             } else {
                 format!("{key} has no effect here, as in a Java server: write {spelling}")
             };

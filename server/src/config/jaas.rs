@@ -66,7 +66,7 @@ impl Tokens<'_> {
             if key == ";" {
                 return Ok(options);
             }
-            self.expect("=", "an option is key=value")?;
+            self.expect("=", "an option is key=value, and the last one ends with a semicolon")?;
             let value = self.some()?;
             options.insert(key, self.expand(&value)?);
         }

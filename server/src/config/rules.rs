@@ -17,11 +17,6 @@ pub(super) fn read_rules(settings: &mut Settings, client: &ClientPortConfig) -> 
     let (extended_types, old_ttls) = read_node_types(settings);
     let required_schemes = read_required_schemes(settings, digest_algorithm.is_some());
     let enforce_chroots = settings.flag("enforceChroots");
-    if enforce_chroots && !required_schemes.contains(&CHROOT_SCHEME.into()) {
-        let text =
-            "enforceChroots has no effect: set enforce.auth.enabled, and add chroot to enforce.auth.schemes";
-        settings.warn(settings.place("enforceChroots"), text.to_owned());
-    }
     Rules {
         skip_acl: settings.disables_protection("skipACL", "yes"),
         eager_acl_check: settings.flag("enableEagerACLCheck"),
@@ -57,6 +52,17 @@ pub(super) fn read_rules(settings: &mut Settings, client: &ClientPortConfig) -> 
         container_check_ms: settings.number("znode.container.checkIntervalMs").unsigned_abs(),
         container_max_per_minute: settings.number("znode.container.maxPerMinute").unsigned_abs(),
         container_max_never_used_ms: settings.number("znode.container.maxNeverUsedIntervalMs").unsigned_abs(),
+    }
+}
+
+/// The operator requires logins only in the last step of a rollout, and has a condition for this mistake. So its members only warn.
+pub(super) fn check_confinement(settings: &mut Settings, rules: &Rules, has_operator: bool) {
+    if rules.enforce_chroots && !rules.required_schemes.contains(&CHROOT_SCHEME.into()) {
+        let text =
+            "enforceChroots has no effect: set enforce.auth.enabled, and add chroot to enforce.auth.schemes";
+        let (report, place) =
+            (if has_operator { Settings::warn } else { Settings::error }, settings.place("enforceChroots"));
+        report(settings, place, text.to_owned());
     }
 }
 

@@ -111,6 +111,12 @@ pub(super) fn read_sasl(settings: &mut Settings, distributed: bool) -> SaslConfi
         let text = format!("sessionRequireClientSASLAuth=true refuses all clients: {why}");
         settings.warn(settings.place("sessionRequireClientSASLAuth"), text);
     }
+    if !required && clients.is_none() && sections.contains_key("KafkaServer") {
+        let text = format!(
+            "no client can log in with SASL: the login file is that of a Kafka broker, and has no section {name}"
+        );
+        settings.warn(settings.place(LOGIN_CONFIG), text);
+    }
     sections.extend(read_sections(settings, QUORUM_LOGIN_CONFIG));
     SaslConfig { clients, quorum: read_quorum(settings, &sections, distributed) }
 }

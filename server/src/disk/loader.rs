@@ -13,6 +13,8 @@ use zk_jute::image::{SnapshotSink, UnappliedTail};
 use zk_jute::snapshot::{SnapshotHead, SnapshotNode};
 use zk_store::{FileDisk, Store, StoreError};
 
+use super::applier::Applier;
+
 const BATCH_BYTES: usize = 256 << 10;
 /// One reader cannot keep more threads busy.
 const WORKERS_MAX: usize = 4;
@@ -24,7 +26,7 @@ struct Worker {
 }
 
 /// A sink that reports a wrong node only in [`Self::finish`].
-pub(super) struct Loader {
+pub(crate) struct Loader {
     builder: Result<TreeBuilder, String>,
     batch: Option<NodeBatch>,
     /// They start with the first full batch, and end with the loader.
@@ -42,13 +44,13 @@ impl Worker {
 }
 
 impl Loader {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self { builder: Ok(TreeBuilder::new()), batch: None, workers: None, open: VecDeque::new() }
     }
 
     /// # Errors
     /// What is wrong with the first wrong node.
-    pub(super) fn finish(mut self) -> Result<TreeBuilder, String> {
+    pub(crate) fn finish(mut self) -> Result<TreeBuilder, String> {
         self.collect(0);
         if let Some(last) = self.batch.take() {
             self.add(last.prepared());
@@ -97,7 +99,7 @@ pub(crate) fn recover(
 ) -> Result<Loaded, StoreError> {
     store.recover_as(unapplied, Loader::new, |image, mut at| {
         at.iter_mut().filter(|_| !compares).for_each(|(_, footer)| footer.digest = None);
-        Replay::new(image.finish()?, at, readers)
+        Replay::new(image.finish()?, at, readers).map(Applier::new)
     })
 }
 

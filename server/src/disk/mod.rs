@@ -8,6 +8,7 @@
 //! two files and [`mod@store_config`] import neither this one nor `monitor`, so other folders may import them. Only
 //! `server` imports the rest.
 
+mod applier;
 mod background;
 pub mod handle;
 mod host;

@@ -413,9 +413,9 @@ impl Sink for DriverSink {
                     self.wake_links.push(id);
                 }
             }
-            Effect::ReadHistory { link, from, until, most } => {
-                if let Some(quorum) = &self.quorum {
-                    quorum.read_history(link, from, until, most);
+            Effect::ReadHistory { link, from, until, most, part } => {
+                if let (Some(quorum), Some(queue)) = (&self.quorum, self.links.get(&link)) {
+                    quorum.read_history((link, queue.clone()), from, until, most, part);
                 }
             }
             Effect::ReadOffer { link, gap, most } => {

@@ -209,6 +209,9 @@ impl ElectionPort {
             let known = {
                 let mut state = peer.state.lock();
                 state.dialling = None;
+                if failure.is_some() && state.connected.is_none() {
+                    port.driver.input(Input::Unreachable(to));
+                }
                 std::mem::replace(&mut state.failure, failure.clone()) == failure
             };
             match opened {
@@ -327,6 +330,7 @@ impl ElectionPort {
             // This also ends a read or write that the other member blocks.
             _ = newest.wait_for(|newest| *newest != generation) => Err(replaced()),
         };
+        let was_silent = ended.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::TimedOut);
         match (ended, remote) {
             (Err(error), Ok(remote)) if error.kind() == io::ErrorKind::PermissionDenied => {
                 refused("election port", remote, &error);
@@ -338,6 +342,10 @@ impl ElectionPort {
         if state.connected == Some(generation) {
             state.connected = None;
             self.members.set_seen_at(sid, None);
+            // Under the lock, so that it comes before the votes of the next connection.
+            if !was_silent {
+                self.driver.input(Input::Unreachable(sid));
+            }
             drop(state);
             if self.members.line(sid).is_none() {
                 self.peers.lock().remove(&sid);

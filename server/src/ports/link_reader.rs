@@ -7,17 +7,17 @@ use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::task::Poll;
 
 use bytes::{Buf, BytesMut};
 use tokio::task::{spawn_blocking, yield_now};
 use zk_core::input::{LinkEvent, LinkId};
 use zk_core::intake::Lane;
-use zk_core::tree::TreeBuilder;
 use zk_jute::Zxid;
-use zk_jute::image::SnapshotSink;
 use zk_jute::quorum::{PacketType, QuorumPacket, SNAP_SIGNATURE};
-use zk_jute::snapshot::{SnapshotDecoder, SnapshotPiece, SnapshotTail};
+use zk_store::StoreConfig;
 
+use super::incoming_snapshot::{CHUNK, IncomingSnapshot};
 use super::link_writer::Progress;
 use super::spool::Spool;
 use crate::ensemble_id::EnsembleIds;
@@ -48,6 +48,7 @@ pub(super) struct LinkReader {
     /// Longest packet, in bytes; `received` never holds more than that and one chunk.
     pub(super) limit: usize,
     pub(super) may_receive_snapshot: bool,
+    pub(super) store: StoreConfig,
     /// Until the first packet of a link that this member has accepted: the sender, and the ids that it must fit.
     pub(super) unchecked: Option<(SocketAddr, EnsembleIds)>,
 }
@@ -70,10 +71,11 @@ impl LinkReader {
             };
             partial = None;
             self.received.advance(len);
+            // Only a Java server adds nothing to its first packet, or to SNAP.
+            let is_ours = packet.auth_info.as_ref().is_some_and(|added| !added.is_empty());
             if let Some((remote, ids)) = self.unchecked.take() {
                 ids.check_packet(&packet).inspect_err(|error| refused("quorum port", remote, error))?;
-                // Only a Java learner adds nothing to its first packet.
-                if packet.auth_info.as_ref().is_none_or(Vec::is_empty) {
+                if !is_ours {
                     self.spool.keep_in_memory(self.link.pace());
                 }
             }
@@ -91,7 +93,7 @@ impl LinkReader {
                 self.report_all(&mut events).await;
             }
             if kind == PacketType::Snap {
-                self.read_snapshot(zxid).await?;
+                self.read_snapshot(zxid, is_ours).await?;
             }
         }
     }
@@ -142,7 +144,7 @@ impl LinkReader {
     }
 
     /// Reads the snapshot that follows SNAP, record by record, and its signature.
-    async fn read_snapshot(&mut self, zxid: Zxid) -> io::Result<()> {
+    async fn read_snapshot(&mut self, zxid: Zxid, is_ours: bool) -> io::Result<()> {
         if !self.may_receive_snapshot {
             return Err(io::Error::new(io::ErrorKind::InvalidData, "a learner sent SNAP"));
         }
@@ -151,26 +153,34 @@ impl LinkReader {
         for _ in 0..2 {
             self.report(LinkEvent::Progress, usize::MAX).await;
         }
-        let mut decoder = SnapshotDecoder::with_limit(self.limit);
-        let mut builder = TreeBuilder::new();
+        // The stream of a Java leader is fuzzy, and later transactions may change the tree before it is installed.
+        let mut incoming =
+            IncomingSnapshot::new(self.id, zxid, self.limit, is_ours.then(|| self.store.clone()));
         let mut progress = Progress::new(self.id, self.driver.clone());
-        'stream: loop {
-            decoder.push(&self.received);
-            self.received.clear();
-            while let Some(piece) = decoder.next().map_err(invalid)? {
-                match piece {
-                    SnapshotPiece::Head(head) => builder.head(head),
-                    SnapshotPiece::Node(node) => builder.node(node).map_err(io::Error::other)?,
-                    SnapshotPiece::End => break 'stream,
-                }
+        self.received = loop {
+            let chunk = self.received.split().freeze();
+            let rest;
+            (rest, incoming) = spawn_blocking(move || (incoming.add(&chunk), incoming)).await?;
+            if let Some(rest) = rest? {
+                break BytesMut::from(&rest[..]);
+            }
+            if self.received.capacity() < CHUNK / 4 {
+                self.received.reserve(CHUNK);
             }
             self.fill().await?;
+            // TLS gives one record for each read.
+            poll_fn(|context| {
+                while self.received.len() < CHUNK / 4
+                    && matches!(self.link.poll_read(context, &mut self.received), Poll::Ready(Ok(1..)))
+                {
+                }
+                Poll::Ready(())
+            })
+            .await;
             progress.moved();
-        }
-        self.received.extend_from_slice(&decoder.take_rest());
+        };
         self.read_signature().await?;
-        let tree = spawn_blocking(move || builder.finish(SnapshotTail::default(), zxid)).await?;
-        let tree = tree.map_err(io::Error::other)?;
+        let tree = spawn_blocking(move || incoming.finish()).await?.map_err(io::Error::other)?;
         self.report(LinkEvent::Snapshot(Box::new(tree)), 0).await;
         Ok(())
     }

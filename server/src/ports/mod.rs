@@ -7,6 +7,7 @@ mod accept;
 mod beyond_limit;
 pub mod client_port;
 pub mod election_port;
+mod incoming_snapshot;
 mod link_reader;
 mod link_writer;
 pub mod loop_permits;

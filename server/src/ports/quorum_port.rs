@@ -168,13 +168,21 @@ impl QuorumPort {
 
     /// Reads a part of the history from the logs for the learner at `link`. The storage thread goes on meanwhile.
     /// The learner hears nothing until then and gives up after `initLimit`, so a slow read ends with a snapshot.
-    pub fn read_history(self: &Arc<Self>, link: LinkId, from: Zxid, until: Zxid, most: usize) {
+    pub fn read_history(
+        self: &Arc<Self>,
+        (link, queue): (LinkId, Arc<Link>),
+        from: Zxid,
+        until: Zxid,
+        most: usize,
+        part: Option<usize>,
+    ) {
         let this = self.clone();
         let store = store_config(&self.config.storage);
         let limit =
             Duration::from_millis(self.config.peer.tick_ms.saturating_mul(self.config.peer.init_limit) / 2);
-        let reading =
-            self.runtime.spawn_blocking(move || zk_store::read_history(&FileDisk, &store, from, until, most));
+        let reading = self
+            .runtime
+            .spawn_blocking(move || zk_store::read_history(&FileDisk, &store, from, until, most, part));
         self.runtime.spawn(async move {
             let read = match timeout(limit, reading).await {
                 Ok(Ok(read)) => read.map_err(|error| error.to_string()),
@@ -185,6 +193,10 @@ impl QuorumPort {
                 warn!(%error, "the logs cannot be read for a learner, which gets a snapshot");
                 None
             });
+            // The previous part must have left the memory.
+            while queue.queued_bytes() > READ_CHUNK
+                && timeout(Duration::from_millis(2), queue.wait_closed()).await.is_err()
+            {}
             this.driver.send(Message::Link { id: link, event: LinkEvent::History(history), cost: 0 });
         });
     }
@@ -291,6 +303,7 @@ impl QuorumPort {
             spool,
             limit: self.config.storage.max_record.max(zk_jute::quorum::MAX_PACKET_LEN),
             may_receive_snapshot,
+            store: store_config(&self.config.storage),
             unchecked: remote
                 .ok()
                 .filter(|_| !may_receive_snapshot)

@@ -514,7 +514,7 @@ fn logs_that_are_not_read_in_time_give_way_to_a_snapshot() {
     let members = Arc::new(Members::bare(ServerId(1)));
     let runtimes = (runtime.handle().clone(), runtime.handle().clone());
     let port = QuorumPort::new(config.into(), plain_transport(), members, driver, runtimes);
-    port.read_history(LinkId(1), Zxid(1), Zxid(9), 1 << 20);
+    port.read_history((LinkId(1), Link::new(1, 1)), Zxid(1), Zxid(9), 1 << 20, None);
     let answer = runtime.block_on(next(inputs)).0;
     assert!(matches!(answer, Message::Link { event: LinkEvent::History(None), .. }));
 }

@@ -24,7 +24,7 @@ use zk_jute::image::SnapshotSource;
 use zk_jute::{Epoch, Zxid};
 
 use crate::compression::Compression;
-use crate::disk::Disk;
+use crate::disk::{Disk, DiskFile};
 use crate::error::StoreError;
 use crate::files;
 use crate::log::draft::LogDraft;
@@ -53,6 +53,39 @@ impl<D: Disk> Store<D> {
         tail: &[(Zxid, Bytes)],
         current: Epoch,
     ) -> Result<(), StoreError> {
+        self.install_received(None, source, zxid, tail, current)
+    }
+
+    /// The length of the file that [`crate::receive_snapshot`] has written for `transfer`. It removes the files of other transfers.
+    pub fn received_bytes(&self, transfer: Option<u64>, zxid: Zxid) -> Option<u64> {
+        let wanted = transfer.map(|transfer| self.layout.received(transfer, zxid));
+        let names = self
+            .disk
+            .list(&self.layout.snap_dir)
+            .ok()?
+            .into_iter()
+            .filter(|name| name.starts_with(names::RECEIVED));
+        for other in
+            names.map(|name| self.layout.in_snap_dir(&name)).filter(|path| wanted.as_ref() != Some(path))
+        {
+            // Best effort: recovery removes it as well.
+            let _ = self.disk.remove(&other);
+        }
+        self.disk.open(&wanted?, false).and_then(|mut file| file.size()).ok()
+    }
+
+    /// As [`Self::install_snapshot`]. It takes the file of `transfer`, which must exist, and does not encode `source`.
+    ///
+    /// # Errors
+    /// As [`Self::install_snapshot`].
+    pub fn install_received(
+        &mut self,
+        transfer: Option<u64>,
+        source: &dyn SnapshotSource,
+        zxid: Zxid,
+        tail: &[(Zxid, Bytes)],
+        current: Epoch,
+    ) -> Result<(), StoreError> {
         self.ready()?;
         self.require_current(current);
         let mut end = zxid;
@@ -73,7 +106,7 @@ impl<D: Disk> Store<D> {
         self.generation += 1;
         (self.tail, self.appended_tail) = (None, None);
         self.last_durable = self.last_durable.min(end);
-        let installed = self.install_ready(source, zxid, tail, current);
+        let installed = self.install_ready(transfer, source, zxid, tail, current);
         self.fail_on_error(installed)?;
         self.current = current;
         self.last_appended = end;
@@ -83,6 +116,7 @@ impl<D: Disk> Store<D> {
 
     fn install_ready(
         &mut self,
+        transfer: Option<u64>,
         source: &dyn SnapshotSource,
         zxid: Zxid,
         tail: &[(Zxid, Bytes)],
@@ -101,7 +135,11 @@ impl<D: Disk> Store<D> {
             files::sync_dir(&self.disk, &self.layout.log_dir)?;
         }
         let tmp = self.layout.install_tmp();
-        if let Err(error) = write_file(&self.disk, &tmp, source, zxid, self.format(Compression::None)) {
+        let written = match transfer {
+            Some(transfer) => files::rename(&self.disk, &self.layout.received(transfer, zxid), &tmp),
+            None => write_file(&self.disk, &tmp, source, zxid, self.format(Compression::None)).map(drop),
+        };
+        if let Err(error) = written {
             // Best effort: recovery removes it as well.
             let _ = self.disk.remove(&tmp);
             let _ = self.disk.remove(&self.layout.install_log_tmp());

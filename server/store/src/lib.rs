@@ -68,6 +68,7 @@ pub use repair::Repair;
 pub use scrub::fallback::Fallback;
 pub use scrub::self_check::Claims;
 pub use snapshot::reader::{NullSink, load_snapshot, read_snapshot};
+pub use snapshot::received::{ReceivedPart, receive_snapshot};
 pub use snapshot::writer::{PendingSnapshot, SnapshotWriter, stream_snapshot};
 pub use store::Store;
 pub use utc::utc;

@@ -56,6 +56,7 @@ pub(crate) const KEEPING: &str = ".keeping";
 /// Beginning of the name of a directory with transactions that were cut from the log.
 pub(crate) const CUT: &str = "cut-";
 const TMP: &str = ".tmp";
+pub(crate) const RECEIVED: &str = ".snapshot.received.";
 const INSTALL_TMP: &str = ".snapshot.installing";
 const INSTALL_LOG_TMP: &str = ".log.installing";
 const REFILL_TMP: &str = ".log.refilling";
@@ -131,6 +132,11 @@ impl Layout {
     /// Where a periodic snapshot grows. The generation keeps writers of a left role out of each other's files.
     pub(crate) fn snapshot_tmp(&self, zxid: Zxid, generation: u64) -> PathBuf {
         self.snap_dir.join(format!(".snapshot.{:x}.{generation}{TMP}", zxid.0))
+    }
+
+    /// A leader's snapshot that has arrived whole.
+    pub(crate) fn received(&self, transfer: u64, zxid: Zxid) -> PathBuf {
+        self.snap_dir.join(format!("{RECEIVED}{transfer}.{:x}{TMP}", zxid.0))
     }
 
     /// Where a snapshot that is to replace all history grows.

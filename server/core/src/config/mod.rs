@@ -76,6 +76,8 @@ pub struct PeerConfig {
     pub snap_count: u64,
     /// Bytes of log between snapshots (`snapSizeLimitInKb` x 1024, 4 GiB).
     pub snap_size_limit: u64,
+    /// True if the user has set neither of the two.
+    pub snapshots_by_cost: bool,
     /// Milliseconds; `fastleader.minNotificationInterval` 200, `maxNotificationInterval` 500, finalizeWait 200.
     pub election_min_ms: u64,
     pub election_max_ms: u64,

@@ -9,8 +9,8 @@ use zk_jute::damage::covers;
 use zk_jute::election::{Notification, PeerState};
 use zk_jute::{ServerId, Zxid};
 
+use super::candidacy::Candidacy;
 use super::remark::Remark;
-use super::turns::CandidacyTurns;
 use super::vote::{Round, Vote};
 use crate::config::QuorumVerifier;
 use crate::mutants::mutant;
@@ -51,43 +51,6 @@ pub struct Intervals {
     pub min_ms: u64,
     pub max_ms: u64,
     pub finalize_ms: u64,
-}
-
-/// A member's part in an election.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Candidacy {
-    /// Offers itself. In upstream, only voters of the committed configuration do. If voters of the proposed one have
-    /// the last writes, such an ensemble never gets a leader again; see [`CandidacyTurns`].
-    Candidate,
-    /// Offers itself in some rounds only: it votes in the proposed configuration, not in the committed one.
-    NewVoter(CandidacyTurns),
-    /// Votes for others only. It may be a voter of a configuration that is proposed and that it does not know. Members
-    /// that know the configuration count its vote.
-    Elector,
-    /// Votes only for others that have all that it once acknowledged, or that provably have each commit. It has lost its
-    /// history, and knows that this much of it was committed.
-    Debtor(Zxid),
-    /// Waits until the others have a leader.
-    NonVoter,
-}
-
-impl Candidacy {
-    /// True if the member offers itself in `round`.
-    fn offers(&self, round: Round) -> bool {
-        match self {
-            Self::Candidate => true,
-            Self::NewVoter(turns) => turns.offers(round),
-            Self::Elector | Self::Debtor(_) | Self::NonVoter => false,
-        }
-    }
-
-    const fn is_debtor(&self) -> bool {
-        matches!(self, Self::Debtor(_))
-    }
-
-    const fn turn_ends(&self) -> Option<Instant> {
-        if let Self::NewVoter(turns) = self { Some(turns.ends()) } else { None }
-    }
 }
 
 /// One election, from the first broadcast to the decision.
@@ -175,6 +138,21 @@ impl Election {
         self.proposal = self.own;
     }
 
+    /// Proposes the successor of a handover, so that it wins even if its own vote is late. Call this before [`Self::begin`].
+    pub fn support(&mut self, (leader, zxid): (ServerId, Zxid), quorum: &QuorumVerifier) {
+        let vote = Vote { leader, zxid, ..self.own };
+        if self.own.zxid != Zxid::NONE && self.prefers(vote, quorum.weight(leader)) {
+            self.proposal = vote;
+        }
+    }
+
+    /// Ends the final wait if only voters that are `gone` could still bring a better vote.
+    pub fn excuse(&mut self, gone: &BTreeSet<ServerId>, quorum: &QuorumVerifier, now: Instant) {
+        if self.finalize_at.is_some() && self.all_voters_agree(quorum, gone) {
+            self.finalize_at = Some(now);
+        }
+    }
+
     /// This member takes another part in the present round.
     pub fn recast(
         &mut self,
@@ -210,8 +188,8 @@ impl Election {
         }
         self.heard = None;
         self.own.leader = self.offer();
-        let leads = self.proposal.leader == NO_CANDIDATE
-            || self.own.beats(&self.proposal, quorum.weight(self.own.leader));
+        // A candidate that it supports already has as long a log, and may have ended its election because of that vote.
+        let leads = self.proposal.leader == NO_CANDIDATE;
         if leads {
             (self.proposal, self.finalize_at) = (self.own, None);
         }
@@ -442,7 +420,7 @@ impl Election {
             self.proposal = self.adopted(vote);
             self.finalize_at = None;
             actions.push(ElectionAction::Broadcast);
-        } else if !self.proposal.supports(&vote) && !self.received.contains_key(&from) {
+        } else if !self.received.contains_key(&from) {
             // It may have had a leader when the proposal came, and would wait for the next broadcast.
             actions.push(ElectionAction::Answer(from));
         }
@@ -499,13 +477,14 @@ impl Election {
         Vote { round: self.round, state: PeerState::Looking, version: 2, ..vote }
     }
 
-    /// True if every voter supports the proposal, so that no better vote can come. Upstream waits even then, and so
+    /// True if every voter supports the proposal or is gone, so that no better vote can come. Upstream waits even then, and so
     /// does this member unless `own_round` is set: a new connection between members begins with the last message of an
     /// earlier one, which may be an old vote of a round that this member did not begin.
-    fn all_voters_agree(&self, quorum: &QuorumVerifier) -> bool {
+    fn all_voters_agree(&self, quorum: &QuorumVerifier, gone: &BTreeSet<ServerId>) -> bool {
         let supports = |sid| self.received.get(&sid).is_some_and(|vote| self.proposal.supports(vote));
         let voters = quorum.voters();
-        (self.own_round || voters.len() == 1) && voters.into_iter().all(supports)
+        (self.own_round || voters.len() == 1)
+            && voters.into_iter().all(|sid| supports(sid) || gone.contains(&sid))
     }
 
     /// Starts the final wait when a quorum supports the proposal, and ends it when the quorum is gone.
@@ -518,7 +497,7 @@ impl Election {
             self.received.iter().filter(|(_, vote)| self.proposal.supports(vote)).map(|(sid, _)| *sid);
         if !quorum.is_quorum(supporters) || self.proposal.leader == NO_CANDIDATE {
             self.finalize_at = None;
-        } else if self.all_voters_agree(quorum) {
+        } else if self.all_voters_agree(quorum, &BTreeSet::new()) {
             self.finalize_at = Some(now);
         } else if self.finalize_at.is_none() {
             self.finalize_at = Some(now.plus_ms(self.intervals.finalize_ms));

@@ -204,6 +204,9 @@ impl Peer {
             RoleState::Leading(leader) if leader.phase == Phase::Broadcast => {
                 leader.successor(&ctx, wanted).map(|successor| leader.resign(&mut ctx, Some(successor)))
             }
+            RoleState::Learning(learner) => {
+                Err(format!("this server does not lead: server {} does", learner.leader))
+            }
             _ => Err("this server does not lead".to_owned()),
         };
         match flow {

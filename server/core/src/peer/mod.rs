@@ -154,6 +154,8 @@ pub struct Peer {
     unheard: bool,
     /// The last role was that of a leader whose tree was in doubt.
     gave_way: bool,
+    /// From a handover until the next election: the successor, and the end of its log.
+    successor: Option<(ServerId, Zxid)>,
     read_only: ReadOnlyService,
     /// Links of learners that know the outcome of the election before this member does.
     waiting: WaitingLinks,
@@ -186,6 +188,7 @@ impl Peer {
             designated: None,
             unheard: false,
             gave_way: false,
+            successor: None,
             read_only: ReadOnlyService::default(),
             waiting: WaitingLinks::default(),
             drain: None,
@@ -214,7 +217,13 @@ impl Peer {
             Input::SnapshotDone { zxid, result } => self.snapshot_done(parts, zxid, result),
             Input::Worked(result) => self.worked(parts, result),
             Input::Client { conn, command } => self.client(parts, conn, command),
-            Input::Vote { from, notification } => self.notified(parts, from, &notification),
+            Input::Vote { from, notification } => {
+                self.base.unreachable.remove(&from);
+                self.notified(parts, from, &notification);
+            }
+            Input::Unreachable(member) => {
+                self.base.unreachable.extend(self.base.quorum().is_voter(member).then_some(member))
+            }
             Input::Link { link, event } => self.link(parts, link, event),
             Input::Tick => {}
             Input::Drain => self.begin_drain(parts),
@@ -230,6 +239,7 @@ impl Peer {
         self.apply_rest(parts);
         self.leave_if_in_doubt(parts);
         self.take_deferred(parts);
+        self.excuse_unreachable(parts);
         self.tick(parts);
         self.watch_disk(parts);
         self.hand_over_if_full(parts);

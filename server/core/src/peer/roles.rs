@@ -70,8 +70,9 @@ impl Peer {
         (self.vote, self.waits) = (None, None);
         self.designated = None;
         self.role = RoleState::AwaitingDisk;
+        self.successor = successor_vote;
         if let Some(successor_vote) =
-            successor_vote.filter(|_| self.drain.is_some() || self.base.standing.fence().is_some())
+            self.successor.take_if(|_| self.drain.is_some() || self.base.standing.fence().is_some())
         {
             self.vote_for_successor(parts, successor_vote);
         }
@@ -204,6 +205,9 @@ impl Peer {
         let delay_ms = self.candidacy_delay_ms();
         if delay_ms > 0 || self.unheard && !mutant!("deaf_leader_stands") {
             election.listen_first(delay_ms);
+        }
+        if let Some(successor) = self.successor.take() {
+            election.support(successor, self.base.quorum());
         }
         let actions = election.begin(self.base.quorum(), now);
         self.round = election.round();

@@ -86,6 +86,20 @@ impl Peer {
         }
     }
 
+    /// Ends the waits for voters that have gone.
+    pub(super) fn excuse_unreachable(&mut self, parts: &mut CtxParts<'_>) {
+        match &mut self.role {
+            RoleState::Looking(election) => {
+                election.excuse(&self.base.unreachable, self.base.quorum(), parts.now.mono)
+            }
+            RoleState::Leading(leader) => {
+                let flow = leader.require_reachable_quorum(&parts.ctx(&mut self.base));
+                self.conclude(parts, flow);
+            }
+            _ => {}
+        }
+    }
+
     fn answer(&self, asked: &Notification, mut vote: Vote, state: PeerState) -> Notification {
         // If this member lacks the leader's data, is about to leave or knows of a reconfiguration, the asker must not
         // set its own data aside because of it.

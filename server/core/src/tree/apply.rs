@@ -12,7 +12,7 @@ use super::change::Outcome;
 use super::digest::{AwaitedDigest, DIGEST_VERSION, DigestLog};
 use super::ephemeral::{CONTAINER_OWNER, EphemeralType, MAX_TTL_MS};
 use super::intact::require_owner;
-use crate::watch::{Events, Listener, WatchManager};
+use crate::watch::{Events, Listener, Unheard, WatchManager};
 use crate::znode::path;
 
 /// What a transaction did.
@@ -116,7 +116,7 @@ impl DataTree {
     /// The transaction shows that the image is not what its digest says.
     pub fn replay(&mut self, txn: &LoggedTxn) -> Result<Option<(i64, i64)>, String> {
         let awaited = self.awaited_digest;
-        match (awaited, self.apply(txn, &mut WatchManager::default()).digest_mismatch) {
+        match (awaited, self.apply_with(txn, &mut Unheard, &mut || {}).digest_mismatch) {
             // At the very zxid of the image the nodes are right, and what differs is the log: that is divergence of
             // the member that wrote both.
             (Some(awaited), Some((expected, actual))) if txn.zxid() > awaited.at => Err(format!(
@@ -233,7 +233,7 @@ impl DataTree {
         working: &mut dyn FnMut(),
     ) -> Response {
         let failed = entries.iter().any(|(_, txn)| matches!(txn, Txn::Error { .. }));
-        let mut behind = false;
+        let (mut behind, answers) = (false, watches.listens());
         let results = entries.iter().inspect(|_| working()).map(|(op, txn)| match txn {
             Txn::Error { err } => {
                 behind = true;
@@ -247,7 +247,11 @@ impl DataTree {
                 Err(err) => MultiResult::Error(err),
             },
         });
-        Response::Multi(results.collect())
+        if answers {
+            return Response::Multi(results.collect());
+        }
+        results.for_each(drop);
+        Response::Empty
     }
 
     /// Raises [`Self::last_processed`] without a transaction: whatever follows is newer.

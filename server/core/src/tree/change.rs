@@ -115,6 +115,9 @@ impl DataTree {
         (acl, parent_acl): (AclId, Option<AclId>),
         outcome: &mut Outcome<'_>,
     ) {
+        if !outcome.watches.listens() {
+            return;
+        }
         let (zxid, list) = (Zxid(outcome.zxid), |acl| SharedAcl::of(self.acls.get(acl)));
         let acl_bytes = self.acls.footprint_of(acl) + parent_acl.map_or(0, |acl| self.acls.footprint_of(acl));
         let change = Change { zxid, kind, acl: list(acl), parent_acl: parent_acl.map(list), acl_bytes };

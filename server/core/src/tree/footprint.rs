@@ -28,7 +28,7 @@ const ACL_ENTRY: usize = 96;
 
 /// The counted bytes of one node.
 pub(crate) fn node_footprint(path: &str, data: usize, has_children: bool, kind: EphemeralType) -> usize {
-    let parent = path.rfind('/').unwrap_or(0);
+    let parent = crate::znode::path::last_slash(path).unwrap_or(0);
     let name = path.len() - parent;
     let text = name + parent.saturating_sub(PATH_FREE) + data;
     // A branch may hold most of the first name of each page, and a prefix of those names. The nodes of a page share that.

@@ -8,6 +8,22 @@ use super::recent::Change;
 pub(crate) trait Listener {
     /// `events` gets the watches that fire.
     fn changed(&mut self, change: Change, path: &Arc<str>, events: &mut Events);
+
+    /// False if no client gets the events or the answer.
+    fn listens(&self) -> bool {
+        true
+    }
+}
+
+/// For a replay.
+pub(crate) struct Unheard;
+
+impl Listener for Unheard {
+    fn changed(&mut self, _: Change, _: &Arc<str>, _: &mut Events) {}
+
+    fn listens(&self) -> bool {
+        false
+    }
 }
 
 /// The changes of one transaction, in their order.

@@ -22,7 +22,7 @@ mod table;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-pub(crate) use changes::{Changes, Listener};
+pub(crate) use changes::{Changes, Listener, Unheard};
 pub use events::{Burst, Delivery, EventKind, Events};
 use foldhash::fast::FixedState;
 use groups::Groups;

@@ -36,6 +36,8 @@ pub(super) const OUTVOTED: Flag = Flag("outvoted");
 pub(super) const PROVEN: Flag = Flag("tree-proven");
 /// FOLLOWERINFO: as a leader, the learner goes on with a session that ends in pieces.
 pub(super) const KNOWS_PIECES: Flag = Flag("pieces");
+/// FOLLOWERINFO: the learner takes a DIFF that is larger than its memory. DIFF: this one may be.
+pub(super) const LONG_DIFF: Flag = Flag("long-diff");
 /// FOLLOWERINFO: the learner holds connections, which a snapshot would close.
 pub(super) const HOLDS: Flag = Flag("holds");
 /// ACKEPOCH: the learner has lost a history that the leader may lack. It counts for the epoch, and vouches for nothing.

@@ -123,7 +123,7 @@ impl IoStream {
             PersistOp::WriteAcceptedEpoch(epoch) => IoKind::AcceptedEpoch(*epoch),
             PersistOp::WriteCurrentEpoch(epoch) => IoKind::CurrentEpoch(*epoch),
             PersistOp::Truncate { .. } => IoKind::Truncate,
-            PersistOp::InstallSnapshot { image, tail, current } => {
+            PersistOp::InstallSnapshot { image, tail, current, .. } => {
                 let end = tail.last().map_or(image.last_processed(), |(zxid, _)| *zxid);
                 IoKind::Install { image: image.clone(), end, current: *current }
             }

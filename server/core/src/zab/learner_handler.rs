@@ -10,7 +10,7 @@ use zk_jute::quorum::{LearnerInfo, PacketType, QuorumPacket};
 use zk_jute::txn::LoggedTxn;
 use zk_jute::{Epoch, Reader, ServerId, SessionId, Zxid};
 
-use super::additions::{COMPARES, DIVERGED, HEARTBEATS, IN_DOUBT, TreeReport};
+use super::additions::{COMPARES, DIVERGED, HEARTBEATS, IN_DOUBT, LONG_DIFF, TreeReport};
 use super::base::Ctx;
 use super::heartbeat::Answers;
 use super::heartbeat_link::HeartbeatLink;
@@ -58,6 +58,16 @@ pub(crate) enum Agreement {
     EpochAndHistory,
 }
 
+/// A DIFF from the logs that is sent in parts.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum LongDiff {
+    /// The learner would hold all parts in memory.
+    Refused,
+    Possible,
+    /// Parts of so many bytes were sent.
+    Begun(usize),
+}
+
 /// State of one learner.
 #[derive(Debug)]
 pub(crate) struct LearnerHandler {
@@ -69,7 +79,8 @@ pub(crate) struct LearnerHandler {
     pub state: HandlerState,
     pub accepted_epoch: Epoch,
     pub agreement: Agreement,
-    /// From ACKEPOCH: where its log ends.
+    pub long_diff: LongDiff,
+    /// From ACKEPOCH: where its log ends. Each part of a long DIFF moves it.
     pub last_logged: Zxid,
     /// See [`super::additions::OWES_COMMIT`].
     pub owed_commit: Option<Zxid>,
@@ -126,6 +137,7 @@ impl LearnerHandler {
             agreement: Agreement::Nothing,
             last_logged: Zxid::NONE,
             owed_commit: None,
+            long_diff: LongDiff::Refused,
             last_queued: Zxid::ZERO,
             acked: Zxid::ZERO,
             last_heard: now,
@@ -286,7 +298,9 @@ impl LearnerHandler {
             .last()
             .map(LoggedTxn::zxid)
             .filter(|last| plan == SyncPlan::Log && *last >= journal.history_base());
+        let has_begun = matches!(self.long_diff, LongDiff::Begun(_));
         let (mode, from) = match plan {
+            _ if has_begun => (SyncMode::DiffFromLogs, self.last_logged),
             SyncPlan::Log if joined.is_some() => {
                 self.send(first(PacketType::Diff, committed), ctx.out);
                 (SyncMode::DiffFromLogs, self.last_logged)
@@ -309,20 +323,15 @@ impl LearnerHandler {
                 (SyncMode::Snap, zxid)
             }
         };
-        ctx.out.emit(Effect::Observe(Observation::Synchronizing {
-            peer: self.sid,
-            mode,
-            from,
-            to: committed,
-        }));
+        if !has_begun {
+            ctx.observe(Observation::Synchronizing { peer: self.sid, mode, from, to: committed });
+        }
         self.last_queued = from;
         let logged = if joined.is_some() { logged } else { Vec::new() };
         let rest = ctx.base.journal.history(joined.unwrap_or(from), committed).cloned();
         let history: Vec<Arc<LoggedTxn>> = logged.into_iter().map(Arc::new).chain(rest).collect();
         for txn in history {
-            self.queue_txn(PacketType::Proposal, &txn, ctx.out);
-            self.send(bare(PacketType::Commit, txn.header.zxid), ctx.out);
-            ctx.out.working();
+            self.queue_committed(&txn, ctx.out);
         }
         self.acked = committed;
         self.state = HandlerState::Syncing;
@@ -334,6 +343,35 @@ impl LearnerHandler {
                 self.queue_txn(PacketType::Proposal, &txn, ctx.out);
             }
         }
+    }
+
+    /// Sends a part of a long DIFF, and returns the bytes of all parts so far. [`Self::synchronize`] sends the last one.
+    pub(super) fn send_part(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        tree: Option<TreeReport>,
+        part: &[LoggedTxn],
+    ) -> usize {
+        let mut sent = part.iter().map(|txn| txn.bytes.len()).sum();
+        if let LongDiff::Begun(before) = self.long_diff {
+            sent += before;
+        } else {
+            let diff = QuorumPacket { zxid: ctx.base.journal.committed(), ..first_packet(ctx, tree) };
+            let (mode, from) = (SyncMode::DiffFromLogs, self.last_logged);
+            ctx.observe(Observation::Synchronizing { peer: self.sid, mode, from, to: diff.zxid });
+            self.send(LONG_DIFF.add_if(diff, true), ctx.out);
+            self.last_queued = self.last_logged;
+        }
+        part.iter().for_each(|txn| self.queue_committed(txn, ctx.out));
+        (self.long_diff, self.last_logged) = (LongDiff::Begun(sent), self.last_queued);
+        self.transfer_progressed(ctx.now.mono);
+        sent
+    }
+
+    fn queue_committed(&mut self, txn: &LoggedTxn, out: &mut dyn Sink) {
+        self.queue_txn(PacketType::Proposal, txn, out);
+        self.send(bare(PacketType::Commit, txn.header.zxid), out);
+        out.working();
     }
 
     fn plan(&self, ctx: &Ctx<'_>, committed: Zxid) -> SyncPlan {

@@ -180,7 +180,7 @@ impl Memory {
         (self.budget.lag + self.spare()).min(LAG_MAX)
     }
 
-    /// Bytes that may be read from the logs for a learner. Both members hold all of them at once.
+    /// Bytes that may be read from the logs for a learner at once.
     pub(crate) fn history_max(&self) -> usize {
         ((self.budget.lag + MemoryBudget::spare(self.room_of_all(), self.tree.footprint)) / PARSED)
             .min(LAG_MAX)

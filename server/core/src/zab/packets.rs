@@ -49,7 +49,7 @@ impl ForwardedRequest {
         data.extend_from_slice(&self.body);
         QuorumPacket {
             kind: PacketType::Request,
-            zxid: Zxid(-1),
+            zxid: QuorumPacket::MAY_PASS,
             data: Some(data.into()),
             auth_info: Some(self.auth.to_vec()),
         }
@@ -74,7 +74,8 @@ pub fn without_payload(request: QuorumPacket) -> QuorumPacket {
         _ => OpCode::Error,
     };
     let body = forwarded.body.slice(..forwarded.body.len().min(4));
-    ForwardedRequest { op: op as i32, body, auth: Arc::default(), ..forwarded }.encode()
+    let short = ForwardedRequest { op: op as i32, body, auth: Arc::default(), ..forwarded }.encode();
+    QuorumPacket { zxid: request.zxid, ..short }
 }
 
 /// Current epoch (-1: does not count) and last logged zxid of an ACKEPOCH.

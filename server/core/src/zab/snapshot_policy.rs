@@ -8,6 +8,9 @@ use crate::time::Instant;
 /// time and of one core, however fast transactions come. The log that is replayed at a start grows by as much.
 const PAUSES: u64 = 3;
 
+/// Without limits of the user, so many bytes cause a snapshot even of few transactions. A start replays them in about a second.
+const LOG_BYTES: u64 = 256 << 20;
+
 /// How much was written to the log.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Written {
@@ -24,6 +27,9 @@ pub(crate) struct SnapshotPolicy {
     /// Since the last one.
     written: Written,
     limit: Written,
+    /// If the user has set no limit: the log must also reach so many thousandths of the last snapshot.
+    share: Option<u64>,
+    last_bytes: u64,
     /// When the snapshot began that is being written.
     in_flight: Option<Instant>,
     not_before: Instant,
@@ -37,8 +43,9 @@ pub(crate) struct SnapshotPolicy {
 }
 
 impl SnapshotPolicy {
-    /// A snapshot after `most` at the latest; `seed` keeps the members apart.
-    pub(crate) fn new(seed: u64, most: Written) -> Self {
+    /// A snapshot after `most` at the latest, unless it goes `by_cost`; `seed` keeps the members apart.
+    pub(crate) fn new(seed: u64, most: Written, by_cost: bool) -> Self {
+        let most = Written { bytes: if by_cost { LOG_BYTES } else { most.bytes }, ..most };
         let (written, limit) = (Written::default(), Written::default());
         let not_before = Instant::default();
         let mut policy = Self {
@@ -46,6 +53,8 @@ impl SnapshotPolicy {
             most,
             written,
             limit,
+            share: by_cost.then_some(0),
+            last_bytes: 0,
             in_flight: None,
             not_before,
             lacking: false,
@@ -68,6 +77,7 @@ impl SnapshotPolicy {
         let random = z ^ (z >> 31);
         let spread = |limit: u64| limit / 2 + random % (limit / 2).max(1);
         self.written = Written::default();
+        self.share = self.share.map(|_| spread(500));
         self.limit = Written { txns: spread(self.most.txns), bytes: spread(self.most.bytes) };
     }
 
@@ -79,10 +89,16 @@ impl SnapshotPolicy {
 
     pub(crate) fn is_due(&self, now: Instant) -> bool {
         let grown = self.written.txns > self.limit.txns || self.written.bytes > self.limit.bytes;
+        let pays = self.share.is_none_or(|share| self.written.bytes >= self.last_bytes / 1000 * share);
         // A snapshot that makes room does not pause: writes would wait as long.
         let makes_room = self.budget.fits && self.written.bytes > self.budget.log
             || self.renews() && self.written.txns > 0;
-        (grown && self.not_before <= now || makes_room) && self.in_flight.is_none()
+        (grown && pays && self.not_before <= now || makes_room) && self.in_flight.is_none()
+    }
+
+    /// The newest snapshot on the disk has so many bytes.
+    pub(crate) const fn set_last_bytes(&mut self, bytes: u64) {
+        self.last_bytes = bytes;
     }
 
     pub(crate) const fn set_budget(&mut self, budget: Budget) {
@@ -159,7 +175,7 @@ mod tests {
     /// Fault: with a hundred thousand writes a second one snapshot followed the other without a pause.
     #[test]
     fn a_snapshot_is_followed_by_a_pause_of_three_times_its_length() {
-        let mut policy = SnapshotPolicy::new(7, Written { txns: 10, bytes: 1 << 30 });
+        let mut policy = SnapshotPolicy::new(7, Written { txns: 10, bytes: 1 << 30 }, false);
         let at = |ms| Instant::default().plus_ms(ms);
         let fill = |policy: &mut SnapshotPolicy| (0..=10).for_each(|_| policy.count(1));
         fill(&mut policy);
@@ -174,7 +190,7 @@ mod tests {
 
     #[test]
     fn the_log_waits_at_twice_its_budget_until_the_snapshot_is_written() {
-        let mut policy = SnapshotPolicy::new(7, Written { txns: 1 << 30, bytes: 1 << 30 });
+        let mut policy = SnapshotPolicy::new(7, Written { txns: 1 << 30, bytes: 1 << 30 }, false);
         let now = Instant::default();
         policy.set_budget(Budget { log: 100, fits: true, renewals: 0 });
         policy.count(101);
@@ -189,9 +205,33 @@ mod tests {
         assert!(!policy.is_due(now) && policy.allows(0), "a snapshot that does not fit ends no wait");
     }
 
+    /// Faults: small writes beside a large tree wrote ten times their log in snapshots, and large multis caused none.
+    #[test]
+    fn snapshots_follow_their_cost_unless_the_user_has_set_a_limit() {
+        const MIB: u64 = 1 << 20;
+        for seed in 0..20 {
+            let log_mib = |by_cost, snapshot_mib, txn_bytes| {
+                let mut policy =
+                    SnapshotPolicy::new(seed, Written { txns: 100_000, bytes: 4 << 30 }, by_cost);
+                policy.set_last_bytes(snapshot_mib * MIB);
+                while !policy.is_due(Instant::default()) {
+                    policy.count(txn_bytes);
+                }
+                policy.written.bytes / MIB
+            };
+            assert!((99..=200).contains(&log_mib(true, 400, 200)));
+            assert!((128..=257).contains(&log_mib(true, 0, 1 << 20)));
+            assert!(
+                log_mib(true, 1, 200) < 20
+                    && log_mib(false, 400, 200) < 20
+                    && log_mib(false, 0, 1 << 20) >= 2048
+            );
+        }
+    }
+
     #[test]
     fn renewals_end_although_they_free_nothing() {
-        let mut policy = SnapshotPolicy::new(7, Written { txns: 1 << 30, bytes: 1 << 30 });
+        let mut policy = SnapshotPolicy::new(7, Written { txns: 1 << 30, bytes: 1 << 30 }, false);
         let now = Instant::default();
         for round in 0..5 {
             policy.set_budget(Budget { log: 100, fits: true, renewals: 4 });

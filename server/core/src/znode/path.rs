@@ -83,11 +83,25 @@ const fn is_forbidden(c: char) -> bool {
 
 /// Path of the parent: "/" for a child of the root, `None` for the root itself and for what is no absolute path.
 pub fn parent(path: &str) -> Option<&str> {
-    match path.rfind('/')? {
+    match last_slash(path)? {
         0 if path.len() == 1 => None,
         0 => Some("/"),
         at => Some(&path[..at]),
     }
+}
+
+/// As `path.rfind('/')`, which takes several times longer. Each write needs it about six times.
+pub(crate) fn last_slash(path: &str) -> Option<usize> {
+    const LOW: u64 = u64::from_ne_bytes([0x7f; 8]);
+    let (first, words) = path.as_bytes().as_rchunks::<8>();
+    for (number, word) in words.iter().enumerate().rev() {
+        let differs = u64::from_le_bytes(*word) ^ u64::from_ne_bytes([b'/'; 8]);
+        // The highest bit of each byte that does not differ.
+        if let Some(bit) = (!(((differs & LOW) + LOW) | differs | LOW)).checked_ilog2() {
+            return Some(first.len() + 8 * number + bit as usize / 8);
+        }
+    }
+    first.iter().rposition(|byte| *byte == b'/')
 }
 
 /// First segment of `path`: the node below the root that it is, or is under. `None` for the root itself.
@@ -111,4 +125,17 @@ pub fn sequential(path: &str, parent_cversion: i32) -> Arc<str> {
 /// True if `path` lies under `ancestor` and is not `ancestor` itself.
 pub fn is_under(path: &str, ancestor: &str) -> bool {
     path.strip_prefix(ancestor).is_some_and(|rest| ancestor == "/" || rest.starts_with('/'))
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_last_slash_is_found_at_each_place() {
+        for (before, after) in (0..20).flat_map(|before| (0..20).map(move |after| (before, after))) {
+            for (slash, other) in [("/", "."), ("//", "0"), ("/", "\u{af}"), ("", "a")] {
+                let path = [&other.repeat(before), slash, &other.repeat(after)].concat();
+                assert_eq!(super::last_slash(&path), path.rfind('/'), "{path}");
+            }
+        }
+    }
 }

@@ -50,6 +50,7 @@ fn texts(arrived: &[Delivery]) -> Vec<String> {
     arrived
         .iter()
         .map(|delivery| match delivery {
+            Delivery::Gone { .. } => "gone".to_owned(),
             Delivery::Link { carried: Carried::Packet(bytes), .. } | Delivery::Vote { bytes, .. } => {
                 String::from_utf8_lossy(bytes).into_owned()
             }

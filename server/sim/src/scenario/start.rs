@@ -16,6 +16,10 @@ use crate::options::{Options, Slowness};
 use crate::storage::INITIALIZE;
 use crate::world::World;
 
+fn as_id(word: &str) -> Result<i64, &str> {
+    word.parse().map_err(|_| word)
+}
+
 impl Player {
     /// Plays the first line of a script.
     pub(super) fn start(line: &str) -> Result<Self, String> {
@@ -27,12 +31,7 @@ impl Player {
         let (mut only, mut bare) = (Vec::new(), false);
         while let Some(word) = words.next() {
             match word {
-                "only" => {
-                    while let Some(id) = words.peek().and_then(|word| word.parse().ok()) {
-                        only.push(id);
-                        words.next();
-                    }
-                }
+                "only" => only.extend(std::iter::from_fn(|| words.next_if_map(as_id))),
                 "observers" => options.observers = number(words.next())?,
                 "spares" => options.spares = number(words.next())?,
                 "reconfig" => {
@@ -43,12 +42,14 @@ impl Player {
                 "observer-master" => options.observer_master = true,
                 "snap-count" => options.snap_count = number(words.next())?,
                 "commit-log" => options.commit_log_count = number(words.next())? as usize,
+                "diff-from-logs" => options.log_sync_factor = 100.0,
                 "max-buffer" => options.rules.max_buffer = number(words.next())? as usize,
                 "close-piece" => options.rules.step_nodes = number(words.next())? as usize,
                 "init-limit" => options.init_limit = number(words.next())?,
                 "java-like" => options.java_like = Some(number(words.next())? as i64),
                 "unapplied-bytes" => options.intake.unapplied_bytes = number(words.next())? as usize,
                 "replay-bytes" => options.replay_bytes = number(words.next())? as usize,
+                "streams-images" => options.streams_images = true,
                 "slow-images" => options.image_parts = (6, 500 * MS),
                 "concurrent-syncs" => options.concurrent_syncs = number(words.next())? as usize,
                 "usual-ticks" => {
@@ -111,6 +112,7 @@ pub(crate) fn plain(voters: u64) -> Options {
         snap_count: 100_000,
         commit_log_count: 500,
         log_sync_factor: -1.0,
+        streams_images: false,
         concurrent_syncs: 10,
         purge: false,
         volume: None,

@@ -127,6 +127,7 @@ impl World {
 
     pub(crate) fn deliver(&mut self, delivery: Delivery) {
         match delivery {
+            Delivery::Gone { from, to } => self.input(to, Input::Unreachable(ServerId(from))),
             Delivery::Vote { from, to, bytes } => self.deliver_vote(from, to, bytes),
             Delivery::Link { node, boot, id, link, carried, .. } => {
                 let both = carried == Carried::Part;
@@ -171,7 +172,14 @@ impl World {
             Carried::Image(bytes) => {
                 let zxid = self.node(node).proc.as_ref().and_then(|process| process.snap_zxid.get(&link));
                 match wire::decode_image(&bytes, zxid.copied().unwrap_or_default()) {
-                    Ok(tree) => LinkEvent::Snapshot(Box::new(tree)),
+                    Ok(tree) => {
+                        self.node(node)
+                            .proc
+                            .iter()
+                            .filter(|_| self.options.streams_images)
+                            .for_each(|process| process.storage.receive(link, &bytes, &tree));
+                        LinkEvent::Snapshot(Box::new(tree))
+                    }
                     Err(text) => return self.oracles.check(Err(Violation::new("Codec", text))),
                 }
             }

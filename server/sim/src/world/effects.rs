@@ -69,9 +69,9 @@ impl World {
                 self.net.connect(now + lookup.unwrap_or(0), (id, boot, link), target, port, refused);
             }
             Effect::Send { link, packet } => self.send(id, link, &packet),
-            Effect::ReadHistory { link, from, until, most } => {
+            Effect::ReadHistory { link, from, until, most, part } => {
                 self.read_logs(id, link, |storage| {
-                    LogsRead::History(storage.read_history(from, until, most))
+                    LogsRead::History(storage.read_history(from, until, most, part))
                 });
             }
             Effect::ReadOffer { link, gap, .. } => {

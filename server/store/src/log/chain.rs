@@ -170,6 +170,9 @@ impl Walk<'_> {
                     if zxid == self.walked.last {
                         newest = Some((offset, zxid));
                     }
+                    if let Some(after) = self.after.filter(|after| zxid < *after && self.doubt.is_none()) {
+                        last_offset = reader.skip_before(after)?.unwrap_or(last_offset);
+                    }
                 }
             }
         };

@@ -17,6 +17,8 @@ use crate::{files, mutants};
 enum Stop {
     /// All that was wanted is read.
     Complete,
+    /// The part is read, and the rest needs no check.
+    Full,
     /// The transaction to begin with is not in the logs, a log may be missing, or there is too much.
     Useless,
 }
@@ -26,6 +28,8 @@ enum Stop {
 /// begins with an epoch that the table of epochs does not have there. The first transaction of an epoch may follow any other, so a
 /// deleted log leaves no gap.
 ///
+/// With `part`, it returns only the first transactions, of about so many bytes. It still checks the others, unless `most` is the largest number.
+///
 /// # Errors
 /// A disk that cannot be read. A gap or damage is no error here: it gives `None`.
 pub fn read_history<D: Disk>(
@@ -34,9 +38,11 @@ pub fn read_history<D: Disk>(
     from: Zxid,
     until: Zxid,
     most: usize,
+    part: Option<usize>,
 ) -> Result<Option<Vec<LoggedTxn>>, StoreError> {
     let (mut found, mut bytes, mut proven, mut stop) = (Vec::new(), 0, false, None);
     let (mut file, epochs) = (PathBuf::new(), read_lineage(disk, cfg).epochs);
+    let mut last = from;
     let mut visit = |path: &Path, _, seen| {
         let Seen::New(txn) = seen else { return Ok(()) };
         let zxid = txn.zxid();
@@ -45,7 +51,6 @@ pub fn read_history<D: Disk>(
             path.clone_into(&mut file);
         }
         bytes += txn.bytes.len();
-        let last = found.last().map_or(from, LoggedTxn::zxid);
         if !proven {
             proven = zxid == from || mutants::is_active("logged_history_unproven");
             stop = (!proven).then_some(Stop::Useless);
@@ -53,8 +58,12 @@ pub fn read_history<D: Disk>(
             stop = Some(Stop::Complete);
         } else if bytes > most || begins_log && zxid.counter() == 1 && !epochs.goes_on(last, zxid) {
             stop = Some(Stop::Useless);
-        } else {
+        } else if found.is_empty() || part.is_none_or(|part| bytes <= part) {
             found.push(txn);
+            last = zxid;
+        } else {
+            last = zxid;
+            stop = (most == usize::MAX).then_some(Stop::Full);
         }
         // Any error ends the walk; which one it was is in `stop`.
         if stop.is_some() {
@@ -66,9 +75,10 @@ pub fn read_history<D: Disk>(
     let (logs, after) = (files::list_logs(disk, &Layout::new(cfg))?, Zxid(from.0 - 1));
     let needed = chain::needed_after(&logs, after);
     let walked = chain::walk(disk, needed, cfg.max_record, Some(after), &mut visit);
-    let ends = found.last().is_some_and(|last| last.zxid() == until);
+    let ends = last == until && !found.is_empty();
     match (stop, walked) {
         (Some(Stop::Useless), _) => Ok(None),
+        (Some(Stop::Full), _) => Ok(Some(found)),
         (Some(Stop::Complete), _) | (None, Ok(_)) => Ok(ends.then_some(found)),
         (None, Err(StoreError::Gap { .. } | StoreError::Corrupt { .. } | StoreError::Unreadable { .. })) => {
             Ok(None)

@@ -215,6 +215,18 @@ impl<F: DiskFile> LogReader<F> {
         Ok(Next::Txn { offset, txn })
     }
 
+    /// Passes the intact records before `zxid` without decoding them. Returns where the last of them begins.
+    pub(crate) fn skip_before(&mut self, zxid: Zxid) -> Result<Option<u64>, StoreError> {
+        let mut last = None;
+        while let Ok(body) = read_body(&mut self.window, self.offset, self.limit)?
+            && zxid_of(body).is_some_and(|found| found < zxid)
+        {
+            last = Some(self.offset);
+            self.offset += record_len(body);
+        }
+        Ok(last)
+    }
+
     /// The record that begins at `offset`, or what is there instead.
     ///
     /// # Errors

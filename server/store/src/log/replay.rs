@@ -49,7 +49,7 @@ impl<D: Disk> LogReplay<'_, D> {
     pub(crate) fn run(
         &self,
         see: &mut dyn FnMut(Zxid),
-        apply: &mut dyn FnMut(&LoggedTxn),
+        apply: &mut dyn FnMut(LoggedTxn),
     ) -> Result<(Vec<LoggedTxn>, Walked), StoreError> {
         let (mut rest, mut bytes, mut repeats) = (VecDeque::new(), 0, Vec::new());
         let cost = |txn: &LoggedTxn| txn.bytes.len() + TXN_OVERHEAD;
@@ -62,7 +62,7 @@ impl<D: Disk> LogReplay<'_, D> {
                         rest.pop_front_if(|old: &mut LoggedTxn| bytes > self.room(old.zxid()))
                     {
                         bytes -= cost(&old);
-                        apply(&old);
+                        apply(old);
                     }
                     rest.push_back(txn);
                 }

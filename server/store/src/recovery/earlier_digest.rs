@@ -15,6 +15,8 @@ use crate::snapshot::reader::{NullSink, load_within};
 
 /// Each restart of an idle ensemble may add a log without a change.
 const LOGS_MAX: usize = 16;
+/// Usually one of so many last transactions is a change. The rest of a log is decoded only if none is.
+const NEAR: i64 = 16;
 
 /// A failed write, a resumed session and a handover change nothing, and have no digest.
 pub(crate) const fn changes_nothing(txn: &LoggedTxn) -> bool {
@@ -94,8 +96,7 @@ fn read_back<D: Disk>(
     snapshot: Zxid,
     marks: &[Zxid],
 ) -> Option<Before> {
-    let mut next: Option<Zxid> = None;
-    for log in logs.iter().rev().filter(|log| log.zxid <= snapshot).take(LOGS_MAX) {
+    let read = |log, after| {
         let (mut found, mut last) = (None, Zxid::NONE);
         let mut visit = |_: &_, _, seen| {
             if let Seen::New(txn) = seen
@@ -106,9 +107,16 @@ fn read_back<D: Disk>(
             }
             Ok(())
         };
-        let Ok(walked) = chain::walk(disk, std::slice::from_ref(log), limit, None, &mut visit) else {
-            break;
-        };
+        chain::walk(disk, std::slice::from_ref(log), limit, after, &mut visit)
+            .ok()
+            .map(|walked| (found, last, walked))
+    };
+    let mut next: Option<Zxid> = None;
+    for log in logs.iter().rev().filter(|log| log.zxid <= snapshot).take(LOGS_MAX) {
+        let near = Zxid(next.unwrap_or(snapshot).0 - NEAR);
+        let end =
+            (near > log.zxid).then(|| read(log, Some(near))).flatten().filter(|(found, ..)| found.is_some());
+        let Some((found, last, walked)) = end.or_else(|| read(log, None)) else { break };
         if !next.map_or(last == snapshot, |next| walked.torn.is_none() && is_next(last, next, marks)) {
             break;
         }

@@ -103,7 +103,7 @@ struct Unchanged<S>(S);
 impl<S> LogSink for Unchanged<S> {
     type Database = S;
 
-    fn txn(&mut self, _txn: &LoggedTxn) {}
+    fn txn(&mut self, _txn: LoggedTxn) {}
 
     fn finish(self, _rest: &[LoggedTxn]) -> Result<S, String> {
         Ok(self.0)
@@ -379,7 +379,7 @@ impl<D: Disk> Store<D> {
         let replay = LogReplay { disk: &self.disk, cfg: &self.cfg, logs, after, unapplied };
         let mut has_changed = false;
         let read = replay.run(&mut see, &mut |txn| {
-            has_changed |= !changes_nothing(txn);
+            has_changed |= !changes_nothing(&txn);
             sink.txn(txn);
         });
         let epoch_ends = self.record.promises.as_ref().map_or(&[][..], |record| &record.epoch_ends);

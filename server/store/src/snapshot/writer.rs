@@ -158,10 +158,7 @@ fn write_to<F: DiskFile>(
         tail.last_processed
     );
     tail.last_processed = tail.last_processed.filter(|_| format.last_processed);
-    let encoder = Encoder::new(format.compression);
-    let adler = simd_adler32::Adler32::new();
-    let mut out = Output { file, path, chunk: Vec::new(), encoder, offset: 0, synced: 0, adler };
-    out.chunk.extend_from_slice(&HEADER);
+    let mut out = Output::new(file, path, format.compression);
     encode_head(&source.head(), &mut out.chunk);
     let mut failed = None;
     let complete = source.visit_nodes(&mut |node| {
@@ -183,7 +180,7 @@ fn write_to<F: DiskFile>(
     out.finish()
 }
 
-struct Output<'a, F> {
+pub(super) struct Output<'a, F> {
     file: F,
     path: &'a Path,
     chunk: Vec<u8>,
@@ -194,7 +191,18 @@ struct Output<'a, F> {
     adler: simd_adler32::Adler32,
 }
 
-impl<F: DiskFile> Output<'_, F> {
+impl<'a, F: DiskFile> Output<'a, F> {
+    pub(super) fn new(file: F, path: &'a Path, compression: Compression) -> Self {
+        let (encoder, adler) = (Encoder::new(compression), simd_adler32::Adler32::new());
+        Self { file, path, chunk: HEADER.to_vec(), encoder, offset: 0, synced: 0, adler }
+    }
+
+    /// Adds bytes of an encoded database. Returns the length of the file so far.
+    pub(super) fn add(&mut self, bytes: &[u8]) -> Result<u64, StoreError> {
+        self.chunk.extend_from_slice(bytes);
+        self.flush_at(CHUNK).map(|()| self.offset)
+    }
+
     /// Writes what was gathered if it is `limit` bytes or more.
     fn flush_at(&mut self, limit: usize) -> Result<(), StoreError> {
         if self.chunk.len() < limit {
@@ -226,7 +234,7 @@ impl<F: DiskFile> Output<'_, F> {
         Ok(())
     }
 
-    fn footers(&mut self, tail: SnapshotTail) -> Result<(), StoreError> {
+    pub(super) fn footers(&mut self, tail: SnapshotTail) -> Result<(), StoreError> {
         self.seal()?;
         if let Some(digest) = tail.digest {
             SnapshotTail::encode_digest(digest, &mut Writer::new(&mut self.chunk));
@@ -245,7 +253,7 @@ impl<F: DiskFile> Output<'_, F> {
         Ok(())
     }
 
-    fn finish(mut self) -> Result<u64, StoreError> {
+    pub(super) fn finish(mut self) -> Result<u64, StoreError> {
         self.flush_at(0)?;
         let encoder = std::mem::replace(&mut self.encoder, Encoder::Plain);
         self.chunk = encoder.finish().map_err(StoreError::io(self.path, "compress"))?;

@@ -401,10 +401,20 @@ fn a_leader_reads_the_range_after_any_logged_zxid_and_no_other() {
         assert_eq!((end, seen.len()), (zxid(1, 14), 14 - after as usize));
     }
     let part = |from, until, most| {
-        let found = read_history(&disk, &config(), from, until, most).expect("readable");
+        let found = read_history(&disk, &config(), from, until, most, None).expect("readable");
         found.map(|txns| txns.iter().map(LoggedTxn::zxid).collect::<Vec<_>>())
     };
     assert_eq!(part(zxid(1, 3), zxid(1, 6), 1 << 20), Some((4..=6).map(|n| zxid(1, n)).collect()));
+    let first = |until, most| {
+        read_history(&disk, &config(), zxid(1, 3), until, most, Some(1))
+            .expect("readable")
+            .map(|txns| txns.len())
+    };
+    assert_eq!(
+        [first(zxid(1, 14), 1 << 20), first(zxid(1, 14), 300), first(zxid(1, 15), 1 << 20)],
+        [Some(1), None, None],
+        "the rest counts"
+    );
     assert_eq!(part(zxid(1, 3), zxid(1, 6), 10), None, "too much");
     assert_eq!(part(zxid(1, 3), zxid(1, 15), 1 << 20), None, "more than there is");
     assert_eq!(part(zxid(0, 7), zxid(1, 6), 1 << 20), None, "it is not in the logs");

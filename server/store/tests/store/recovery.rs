@@ -233,7 +233,7 @@ struct Applied {
 impl zk_jute::image::LogSink for Applied {
     type Database = Vec<Zxid>;
 
-    fn txn(&mut self, txn: &zk_jute::txn::LoggedTxn) {
+    fn txn(&mut self, txn: zk_jute::txn::LoggedTxn) {
         self.zxids.push(txn.zxid());
     }
 

@@ -151,7 +151,9 @@ impl Branch {
             return if *name < *self.prefix { 0 } else { self.bounds.len() };
         };
         let own = head(rest);
-        let less = self.heads.iter().filter(|head| **head < own).count();
+        // A binary search would wait for one cache line after the other.
+        let lines = self.heads.as_chunks::<8>().0.iter().filter(|line| line[7] < own).count();
+        let less = 8 * lines + self.heads[8 * lines..].iter().take(8).filter(|head| **head < own).count();
         let equal = self.heads[less..].iter().take_while(|head| **head == own).count();
         less + self.bounds[less..less + equal].partition_point(|bound| **bound <= *name)
     }

@@ -235,7 +235,13 @@ impl Nodes {
         if after != before {
             // The new sums would hide a flipped bit from the scrub.
             require_intact(node.sums.digest == u64::from(before.0.digest(path)), "the metadata of a znode");
-            let sums = Sums::of(path, &meta, data_len, has_children);
+            let keeps_size = (before.0.stat.ephemeral_owner, before.1, before.2)
+                == (meta.stat.ephemeral_owner, data_len, has_children);
+            let sums = if keeps_size {
+                Sums { digest: meta.digest(path).into(), ..node.sums }
+            } else {
+                Sums::of(path, &meta, data_len, has_children)
+            };
             self.sums.replace(std::mem::replace(&mut node.sums, sums), sums);
         }
         self.outdated = self.outdated.wrapping_add(outdated);
@@ -292,7 +298,7 @@ pub(super) fn fits_page(path: &str, data: Option<&[u8]>) -> bool {
 
 /// The path of the parent and the name. `None` for the root, and for what cannot be a path of a node.
 pub(super) fn split(path: &str) -> Option<(&str, &str)> {
-    let slash = path.bytes().rposition(|byte| byte == b'/')?;
+    let slash = crate::znode::path::last_slash(path)?;
     match (&path[..slash], &path[slash + 1..]) {
         ("", "") | (ROOT, _) => None,
         ("", name) => Some((ROOT, name)),

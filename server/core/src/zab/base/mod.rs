@@ -113,6 +113,8 @@ pub(crate) struct Base {
     last_job: u64,
     /// How often this member was elected since it last served, and no quorum connected.
     pub lonely_attempts: u32,
+    /// The voters that have sent no vote since [`crate::Input::Unreachable`].
+    pub unreachable: std::collections::BTreeSet<ServerId>,
     /// Present with `audit.enable`.
     pub trail: Option<Trail>,
     /// Present while a role serves and `localSessionsEnabled`.
@@ -181,9 +183,10 @@ impl Base {
             long_txn: LongTxn::None,
             last_job: 0,
             lonely_attempts: 0,
+            unreachable: Default::default(),
             trail: config.rules.audit.then(Trail::default),
             local: None,
-            snapshots: SnapshotPolicy::new(config.seed, log_limit),
+            snapshots: SnapshotPolicy::new(config.seed, log_limit, config.snapshots_by_cost),
             digest_mismatches: 0,
             mismatches_before_tree: 0,
             standing: Standing::default(),
@@ -332,7 +335,7 @@ impl Ctx<'_> {
     /// How many bytes of transactions a learner may get from the logs instead of a snapshot; 0 for none.
     pub(crate) fn log_sync_limit(&self) -> usize {
         let snapshot = self.base.snapshot_bytes();
-        ((snapshot as f64 * self.base.config.log_sync_factor) as usize).min(self.base.memory.history_max())
+        (snapshot as f64 * self.base.config.log_sync_factor) as usize
     }
 
     pub(crate) fn observe(&mut self, observation: Observation) {

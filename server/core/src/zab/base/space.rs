@@ -12,6 +12,7 @@ impl Base {
     /// The volumes were measured.
     pub(crate) fn space_measured(&mut self, space: &Space) {
         self.snapshots.set_budget(space.budget(self.snapshot_bytes()));
+        self.snapshots.set_last_bytes(space.newest_snapshot_bytes);
         self.space_for_data = space.for_data().saturating_sub(self.journal.unlogged_bytes() as u64);
     }
 

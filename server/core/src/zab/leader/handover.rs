@@ -44,6 +44,7 @@ impl Leader {
                 let behind = handler.ack_delay_ms(ctx.now.mono);
                 Err(format!("server {wanted} is {behind} ms behind"))
             }
+            None if wanted == ctx.base.my_id() => Err(format!("server {wanted} leads already")),
             None => {
                 let synced: Vec<String> = candidates.iter().map(|handler| handler.sid.to_string()).collect();
                 Err(format!("server {wanted} is no synced voter: [{}] are", synced.join(", ")))

@@ -12,6 +12,7 @@ mod comparison;
 mod confirmation;
 mod contact;
 mod handover;
+mod logged_history;
 mod reconfig;
 mod reconfig_state;
 mod requests;
@@ -77,6 +78,8 @@ pub(crate) struct Leader {
     /// When the voters that are connected must be a quorum; unused in broadcast.
     alone_until: Option<Instant>,
     pub handlers: BTreeMap<LinkId, LearnerHandler>,
+    /// The learners whose long DIFF was slower than the writes, until their next attempt.
+    outrun: std::collections::BTreeSet<ServerId>,
     /// The epoch in which each voter's history ends, from its notifications while it looked for a leader. Bound: the
     /// voters.
     pub claims: BTreeMap<ServerId, i64>,
@@ -127,6 +130,7 @@ impl Leader {
             deadline,
             alone_until: Some(Self::end_of_patience(ctx)),
             handlers: BTreeMap::new(),
+            outrun: Default::default(),
             claims: BTreeMap::new(),
             primary: None,
             next_ping: ctx.now.mono,
@@ -279,18 +283,10 @@ impl Leader {
         if self.reconfig.holds_synchronization() || self.handlers.get(&link).is_some_and(waits) {
             return;
         }
-        if let Some(handler) =
-            self.handlers.get_mut(&link).filter(|handler| handler.needs_logs(ctx, committed))
+        if ctx.log_sync_limit() > 0
+            && self.handlers.get(&link).is_some_and(|handler| handler.needs_logs(ctx, committed))
         {
-            let most = ctx.log_sync_limit();
-            if most > 0 {
-                handler.state = HandlerState::Reading;
-                let (from, until) = (handler.last_logged, ctx.base.journal.history_base());
-                // The transactions after them must stay in memory until they are read.
-                ctx.base.journal.keep_window(true);
-                ctx.out.emit(Effect::ReadHistory { link, from, until, most });
-                return;
-            }
+            return self.read_history(ctx, link);
         }
         self.synchronize_with(ctx, link, Vec::new());
     }

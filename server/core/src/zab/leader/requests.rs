@@ -14,11 +14,11 @@ use crate::pipeline::ProposedRequest;
 use crate::plausible;
 use crate::session::{decode_ping, decode_revalidate};
 use crate::zab::additions::{
-    COMPARES, FITS_UNTIL, HOLDS, KNOWS_PIECES, OWES_COMMIT, OWES_MORE, TreeReport, WANTS_TO_LEAD,
+    COMPARES, FITS_UNTIL, HOLDS, KNOWS_PIECES, LONG_DIFF, OWES_COMMIT, OWES_MORE, TreeReport, WANTS_TO_LEAD,
 };
 use crate::zab::base::{Ctx, RoleEnd, RoleResult};
 use crate::zab::handler_links::take_heartbeat;
-use crate::zab::learner_handler::{Agreement, HandlerState, LearnerHandler};
+use crate::zab::learner_handler::{Agreement, HandlerState, LearnerHandler, LongDiff};
 use crate::zab::packets::{ForwardedRequest, epoch_acknowledgement};
 
 /// Learners at once: members of one ensemble, with room for reconnects that overlap. 256 handlers of about 100 bytes.
@@ -46,7 +46,7 @@ impl Leader {
                 self.hand_over_if_settled(ctx)?;
             }
             LinkEvent::Progress => self.progress(ctx, link),
-            LinkEvent::History(logged) => self.synchronize_with(ctx, link, logged.unwrap_or_default()),
+            LinkEvent::History(logged) => self.history_read(ctx, link, logged.unwrap_or_default()),
             LinkEvent::AcceptedObserver
             | LinkEvent::Connected
             | LinkEvent::Proposal { .. }
@@ -118,6 +118,7 @@ impl Leader {
         if let Some(handler) = self.handlers.get_mut(&link) {
             handler.follower = packet.kind == PacketType::FollowerInfo;
             handler.compares = COMPARES.is_set(packet);
+            handler.long_diff = if LONG_DIFF.is_set(packet) { LongDiff::Possible } else { LongDiff::Refused };
             handler.knows_pieces = KNOWS_PIECES.is_set(packet);
             handler.holds = HOLDS.is_set(packet) && !crate::mutants::mutant!("old_leader_gets_a_snapshot");
             handler.accepted_epoch = accepted;

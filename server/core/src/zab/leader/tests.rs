@@ -41,6 +41,7 @@ fn config(voters: i64) -> PeerConfig {
         sync_limits: crate::config::SyncLimits::default(),
         snap_count: 100_000,
         snap_size_limit: 1 << 32,
+        snapshots_by_cost: false,
         election_min_ms: 200,
         election_max_ms: 60_000,
         election_finalize_ms: 200,

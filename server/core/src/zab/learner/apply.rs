@@ -1,6 +1,6 @@
 //! Applies what the leader has committed, and keeps what waits for that within the memory of this member.
 //!
-//! A Java leader or an earlier release does not know that memory. A learner must read on, because the commits are behind the
+//! A Java leader or an earlier release does not know that memory, and a long DIFF can exceed it. A learner must read on, because the commits are behind the
 //! proposals. So it evicts logged transactions from memory, and reads them back from its log when they are committed.
 
 use std::sync::Arc;
@@ -42,6 +42,7 @@ impl Learner {
             journal.is_behind()
         };
         if self.joins_at.take_if(|at| *at <= journal.applied() && !is_behind).is_some() {
+            self.gets_long_diff = false;
             self.join(ctx);
         }
     }
@@ -58,6 +59,10 @@ impl Learner {
         }
     }
 
+    const fn leader_minds_memory(&self) -> bool {
+        self.comparison.leader_compares() && !self.gets_long_diff
+    }
+
     /// True while the synchronization must pause.
     pub(crate) fn awaits_memory(&self, base: &Base) -> bool {
         // A snapshot that is being written holds the old tree.
@@ -65,7 +70,7 @@ impl Learner {
             return base.is_writing_snapshot();
         }
         // Appends that wait for space go on only after more packets.
-        !self.comparison.leader_compares() && !base.has_room_for_appends() && base.io.held_bytes() == 0
+        !self.leader_minds_memory() && !base.has_room_for_appends() && base.io.held_bytes() == 0
     }
 
     /// The transaction `zxid` is durable. A reconfiguration stays in memory, because its commit needs the text.
@@ -73,7 +78,7 @@ impl Learner {
         let journal = &ctx.base.journal;
         let is_full = journal.unapplied_weight() > 2 * ctx.base.memory.unlogged_max()
             || journal.unapplied_bytes() > ctx.base.config.intake.unapplied_bytes;
-        if !is_full || self.comparison.leader_compares() {
+        if !is_full || self.leader_minds_memory() {
             return;
         }
         let is_next = journal.next_applicable().is_some_and(|next| next.zxid() == zxid);

@@ -14,6 +14,7 @@ mod reconfig;
 mod requests;
 mod resync;
 mod sync;
+mod target;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -25,7 +26,9 @@ use zk_jute::{Epoch, ServerId, SessionId, Writer, Zxid};
 
 use self::beside::Beside;
 use self::comparison::Comparison;
-use super::additions::{COMPARES, HOLDS, KNOWS_PIECES, LOGS_RESUMPTIONS, OWES_COMMIT, OWES_MORE, TreeReport};
+use super::additions::{
+    COMPARES, HOLDS, KNOWS_PIECES, LOGS_RESUMPTIONS, LONG_DIFF, OWES_COMMIT, OWES_MORE, TreeReport,
+};
 use super::base::{Ctx, RoleEnd, RoleResult};
 use super::heartbeat::Heartbeat;
 use super::io_stream::IoKind;
@@ -159,6 +162,8 @@ pub(crate) struct Learner {
     comparison: Comparison,
     /// Evicted transactions are on their way from the log.
     is_reading_back: bool,
+    /// From a [`LONG_DIFF`] until this member serves.
+    gets_long_diff: bool,
     /// Mutant `observer_master_skips` only.
     skip_until: Zxid,
 }
@@ -171,7 +176,7 @@ impl Learner {
         let learner = Self {
             vote,
             leader,
-            target: choose_target(ctx, leader, observer, attempt),
+            target: target::choose(ctx, leader, observer, attempt),
             observer,
             link: ctx.base.next_link(),
             stage: Stage::Connecting,
@@ -199,6 +204,7 @@ impl Learner {
             leaders_epochs: Default::default(),
             comparison: Comparison::default(),
             is_reading_back: false,
+            gets_long_diff: false,
             skip_until: Zxid::ZERO,
         };
         let (to, port) = learner.target;
@@ -293,7 +299,7 @@ impl Learner {
         let packet =
             ctx.base.memory.reporting(with_data(kind, Zxid::new(ctx.base.epochs().accepted, 0), data));
         let packet = KNOWS_PIECES.add_if(ctx.base.offering_extensions(packet), true);
-        let packet = HOLDS.add_if(packet, ctx.base.clients.hold.is_some());
+        let packet = HOLDS.add_if(LONG_DIFF.add_if(packet, true), ctx.base.clients.hold.is_some());
         self.send(ctx, COMPARES.add_if(packet, ctx.base.compares_trees()));
         self.stage = Stage::AwaitingLeaderInfo;
     }
@@ -578,19 +584,4 @@ fn answer_observers(
         ctx.out.emit(Effect::Send { link, packet: bare(PacketType::Sync, Zxid::ZERO) });
     }
     settled
-}
-
-/// Observers can connect to followers, which saves the leader's bandwidth. Each attempt takes the next member, and the
-/// leader comes last.
-fn choose_target(ctx: &Ctx<'_>, leader: ServerId, observer: bool, attempt: u64) -> (ServerId, Port) {
-    if !observer || !ctx.base.config.observer_master {
-        return (leader, Port::Quorum);
-    }
-    let followers: Vec<ServerId> =
-        ctx.base.members().committed.voters().filter(|sid| *sid != leader).collect();
-    let turns = followers.len() as u64 + 1;
-    let turn = attempt.wrapping_add(ctx.base.my_id().0.unsigned_abs()) % turns;
-    followers
-        .get(usize::try_from(turn).unwrap_or(usize::MAX))
-        .map_or((leader, Port::Quorum), |sid| (*sid, Port::ObserverMaster))
 }

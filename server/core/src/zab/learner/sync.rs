@@ -22,7 +22,7 @@ use crate::config::Membership;
 use crate::effect::{Keep, Observation, PersistOp, SyncMode};
 use crate::mutants::mutant;
 use crate::tree::DataTree;
-use crate::zab::additions::{OUTVOTED, PROPOSED, read_epochs};
+use crate::zab::additions::{LONG_DIFF, OUTVOTED, PROPOSED, read_epochs};
 use crate::zab::base::expired_by;
 use crate::zab::base::{Ctx, Refutation, RoleEnd, RoleResult};
 use crate::zab::own_history::{OutlinedHistory, OwnHistory};
@@ -70,6 +70,7 @@ impl Learner {
             other => return Err(RoleEnd::because(format!("{other:?} where DIFF, TRUNC or SNAP was due"))),
         }
         self.announce(ctx, packet.kind);
+        self.gets_long_diff = LONG_DIFF.is_set(packet);
         self.comparison = Comparison::begin(ctx, packet, true);
         self.stage = Stage::Syncing;
         Ok(())
@@ -143,7 +144,7 @@ impl Learner {
             ctx.base.io.submit(PersistOp::WriteCurrentEpoch(current), ctx.out);
             return Ok(());
         };
-        let after = image.last_processed();
+        let (after, link) = (image.last_processed(), Some(self.link));
         let received = || ctx.base.journal.history(after, ctx.base.journal.appended());
         let tail = received().map(|txn| (txn.header.zxid, txn.bytes.clone())).collect();
         if let Some(keep) = own.replaced_by(&image, received(), self.lacks_after) {
@@ -158,11 +159,11 @@ impl Learner {
         }
         if mutant!("epoch_after_image") {
             let current = ctx.base.epochs().current;
-            ctx.base.io.submit(PersistOp::InstallSnapshot { image, current, tail }, ctx.out);
+            ctx.base.io.submit(PersistOp::InstallSnapshot { link, image, current, tail }, ctx.out);
             ctx.base.io.submit(PersistOp::WriteCurrentEpoch(self.epoch), ctx.out);
             return Ok(());
         }
-        ctx.base.io.submit(PersistOp::InstallSnapshot { image, current, tail }, ctx.out);
+        ctx.base.io.submit(PersistOp::InstallSnapshot { link, image, current, tail }, ctx.out);
         Ok(())
     }
 

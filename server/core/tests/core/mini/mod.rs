@@ -78,6 +78,7 @@ fn config(id: i64, membership: Option<Configurations>, rules: Rules) -> PeerConf
         sync_limits: zk_core::config::SyncLimits::default(),
         snap_count: 100_000,
         snap_size_limit: 1 << 32,
+        snapshots_by_cost: false,
         election_min_ms: 200,
         election_max_ms: 60_000,
         election_finalize_ms: 200,
@@ -495,7 +496,7 @@ impl Disk {
                 self.current = epoch;
             }
             PersistOp::Truncate { zxid } => self.log.retain(|txn| txn.header.zxid <= zxid),
-            PersistOp::InstallSnapshot { image, current, tail } => {
+            PersistOp::InstallSnapshot { image, current, tail, .. } => {
                 assert!(image.last_processed().epoch() <= self.accepted);
                 assert!(current >= self.current && current <= self.accepted);
                 self.current = current;

@@ -1,0 +1,83 @@
+"""How members come back: after a handover, by a snapshot, and by a long DIFF."""
+
+import shutil
+import signal
+import subprocess
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from zkharness import largest, wire
+from zkharness.clients import assert_no_digest_mismatch, client
+from zkharness.servers import OURS, server_binary
+
+PATIENT = {"tickTime": 2000, "initLimit": 30, "syncLimit": 15}
+
+
+def follower_of(ensemble):
+    return next(member for member in ensemble.members if member.mode() == "follower")
+
+
+def test_a_member_starts_from_the_snapshot_that_it_has_received(make_ensemble):
+    ensemble = make_ensemble([OURS] * 3, PATIENT).start()
+    largest.fill(wire.Connection(ensemble.leader().port, reply_timeout_s=60), "/many", 50_000)
+    member = follower_of(ensemble)
+    member.stop()
+    shutil.rmtree(member.data / "version-2")
+    member.config.write_text(member.config.read_text() + "db.autocreate=false\n")
+    member.start()
+    assert list(member.data.glob("version-2/.snapshot*")) == []
+    member.kill()
+    with client(member.start().address) as zk:
+        assert zk.set("/many", b"later").numChildren == 50_000
+    assert member.log.read_text().count("mode=SNAP") == 1
+    assert_no_digest_mismatch(ensemble.members)
+
+
+@pytest.mark.full
+def test_a_diff_may_be_larger_than_the_memory_limit(make_ensemble):
+    """Fault: leader and learner held a whole DIFF, so a small limit forced a snapshot."""
+    ensemble = make_ensemble([OURS] * 3, PATIENT | {"memory.limitBytes": "128Mi", "snapshotSizeFactor": "1000"}).start()
+    member = follower_of(ensemble)
+    with client(member.address) as zk:
+        zk.create("/value")
+    member.stop()
+    with client(ensemble.leader().address) as zk:
+        for _ in range(400):
+            zk.set("/value", bytes(500_000))
+    with client(member.start().address) as zk:
+        assert zk.set("/value", b"").version == 401
+    assert "mode=SNAP" not in member.log.read_text()
+    assert max(one.peak_mib() for one in ensemble.members) < 128
+    assert_no_digest_mismatch(ensemble.members)
+
+
+@pytest.mark.full
+def test_a_member_joins_although_writes_outrun_the_parts_of_its_diff(make_ensemble):
+    ensemble = make_ensemble([OURS] * 3, PATIENT | {"memory.limitBytes": "128Mi", "snapshotSizeFactor": "400"}).start()
+    member = follower_of(ensemble)
+    with client(member.address) as zk:
+        zk.create("/value")
+    member.stop()
+    with client(ensemble.leader().address) as zk, ThreadPoolExecutor() as pool:
+        for _ in range(100):
+            zk.set("/value", bytes(900_000))
+        joined = pool.submit(member.start, 90)
+        while not joined.done():
+            zk.set("/value", bytes(900_000))
+        assert joined.result().mode() == "follower"
+
+
+@pytest.mark.full
+def test_a_slow_successor_gets_the_lead(make_ensemble):
+    """Fault: the other two elected one of themselves before the vote of the successor came."""
+    ensemble = make_ensemble([OURS] * 3, PATIENT).start()
+    for _ in range(8):
+        successor = follower_of(ensemble)
+        with subprocess.Popen([server_binary(), "resign", "--config", ensemble.leader().config, f"--successor={successor.sid}"]) as resign:
+            while resign.poll() is None:
+                successor.signal(signal.SIGSTOP)
+                time.sleep(0.25)
+                successor.signal(signal.SIGCONT)
+                time.sleep(0.005)
+        assert ensemble.wait_ready().leader() is successor
