@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Compares our server with the Java server in one run, on the same disk, with fsync on, and writes the published tables.
 
-    bench.py [--secs S] [--passes N] [--only PARTS] [--rows short|medium|full] [--servers ours,java,floor,shape,etcd] [--before ZK-SERVER]
+    bench.py [--secs S] [--passes N] [--only PARTS] [--rows short|medium|full] [--servers ours,java,netty,floor,shape,etcd] [--before ZK-SERVER]
 
 A figure of one server says more about the machine than about the server, so the servers take turns. After each part, the script saves the
 figures and rewrites the pages, unless bench_results.py refuses the part. The figures of every run also go to target/bench/.
@@ -24,7 +24,7 @@ from bench_chart import draw
 from bench_figures import OUT, Figures
 from bench_parts import CPU, JVM, PARTS, ROWS, SERVERS, Bench
 from bench_results import PASSES_MIN, PUBLISHED, SECS_MIN, Measurement
-from bench_servers import BEFORE, ETCD, Builds, etcd_load, scratch, some_of
+from bench_servers import BEFORE, ETCD, NETTY, Builds, etcd_load, scratch, some_of
 from zkharness.load import Load
 from zkharness.places import REPO
 from zkharness.servers import JAVA, OURS
@@ -35,7 +35,7 @@ def parse() -> argparse.Namespace:
     parser.add_argument("--secs", type=float, default=SECS_MIN, help=f"seconds of each pass; the pages need at least {SECS_MIN}")
     parser.add_argument("--passes", type=int, default=PASSES_MIN, help=f"passes of each server; the pages need at least {PASSES_MIN}")
     parser.add_argument("--only", type=some_of(PARTS), default=list(PUBLISHED), help=f"parts, by comma: {', '.join(PARTS)}; by default {', '.join(PUBLISHED)}")
-    parser.add_argument("--servers", type=some_of(SERVERS), default=[OURS, JAVA], help=f"by comma: {', '.join(SERVERS)}; by default {OURS}, {JAVA}")
+    parser.add_argument("--servers", type=some_of(SERVERS), default=[OURS, JAVA, NETTY], help=f"by comma: {', '.join(SERVERS)}; by default {OURS}, {JAVA}, {NETTY}")
     parser.add_argument("--rows", choices=ROWS, default="short", help=", ".join(f"{name}: {len(rows)} loads" for name, rows in ROWS.items()))
     parser.add_argument("--before", type=Path, metavar="ZK-SERVER", help="another zk-server, as one more column")
     parser.add_argument("--programs", type=Path, metavar="DIR", help="take zk-server and zk-load from there, and build nothing")
@@ -58,6 +58,7 @@ def measure(part: str, arguments: argparse.Namespace, builds: Builds, etcd: Load
         except Exception as error:
             traceback.print_exc()
             failure = repr(error)
+    bench.figures.keep_best(JAVA, NETTY)
     print(f"{part} took {time.monotonic() - began:.0f} s", flush=True)
     return Measurement(
         secs=arguments.secs,

@@ -1,4 +1,4 @@
-"""Draws the throughput of standalone servers."""
+"""Draws the throughput of three members."""
 
 from html import escape
 
@@ -7,14 +7,14 @@ from bench_servers import FLOOR
 from zkharness.servers import JAVA, OURS
 
 PANELS = {
-    "standalone get 100 B, 1 x 1": "Reads, one at a time",
-    "standalone get 100 B, 16 x 32": "Reads, 16 sessions x 32 in flight",
-    "standalone set 100 B, 1 x 1": "Writes, one at a time",
-    "standalone set 100 B, 16 x 32": "Writes, 16 sessions x 32 in flight",
-    "standalone set 100 B, 16 x 1": "Writes, 16 sessions x 1 in flight",
-    "standalone create 100 B, 16 x 32": "Creates, 16 sessions x 32 in flight",
-    "standalone mixed 100 B, 16 x 32": "90 % reads, 16 sessions x 32 in flight",
-    "ClickHouse-like, full speed": "ClickHouse-like mix, 64 sessions",
+    "3 members get 100 B, 1 x 1": "Reads, one at a time",
+    "3 members get 100 B, 16 x 32": "Reads, 16 sessions x 32 in flight",
+    "3 members set 100 B, 1 x 1": "Writes, one at a time",
+    "3 members set 100 B, 16 x 32": "Writes, 16 sessions x 32 in flight",
+    "3 members set 100 B, 16 x 1": "Writes, 16 sessions x 1 in flight",
+    "3 members create 100 B, 16 x 32": "Creates, 16 sessions x 32 in flight",
+    "3 members mixed 100 B, 16 x 32": "90 % reads, 16 sessions x 32 in flight",
+    "3 members, ClickHouse-like, full speed": "ClickHouse-like mix, 64 sessions",
 }
 MARGIN, TOP, PANEL, LABEL, BAR, LINE = 20, 84, 400, 88, 223, 19
 # The chart has its own background, because the theme of a page can differ from that of the browser.
@@ -50,7 +50,7 @@ def draw(figures: Figures, names: dict[str, str] = NAMES) -> str | None:
         notes.append("The floor is a program that only answers and syncs a log.")
     top, step = TOP + (len(notes) - 1) * LINE, (max(len(figures.rows[row]) for row in panels) + 2) * LINE
     width, height = MARGIN + 2 * PANEL, top + (len(panels) + 1) // 2 * step - LINE
-    heading = "Operations a second of one server, with fsync. Longer is better."
+    heading = "Operations a second of three members, with fsync. Longer is better."
     parts = [
         f'<svg xmlns="http://www.w3.org/2000/svg" width="{width}" height="{height}" viewBox="0 0 {width} {height}" role="img">',
         f'<title>{heading}</title><style>{STYLE}</style><rect class="page" width="{width}" height="{height}" rx="6"/>',

@@ -33,6 +33,12 @@ class Figures:
     def add(self, row: str, server: str, value: float) -> None:
         self.rows.setdefault(row, {}).setdefault(server, []).append(value)
 
+    def keep_best(self, server: str, variant: str) -> None:
+        """In each row, `server` gets the passes of `variant` if their median is better."""
+        for row, cells in self.rows.items():
+            if passes := cells.pop(variant, None):
+                cells[server] = (max if row.endswith(RATE) else min)(cells.get(server, passes), passes, key=statistics.median)
+
     def medians(self, row: str) -> dict[str, float]:
         return {server: statistics.median(self.rows[row][server]) for server in NAMES if server in self.rows[row]}
 
@@ -73,4 +79,4 @@ class Figures:
 
 
 def shown(value: float) -> str:
-    return f"{value:,.0f}" if abs(value) >= 1000 else f"{value:.1f}" if abs(value) >= 10 else f"{value:.2f}" if abs(value) >= 1 else f"{value:.4f}"
+    return f"{value:,.0f}" if abs(value) >= 1000 else f"{value:.1f}" if abs(value) >= 10 else f"{value:.2f}" if abs(value) >= 0.1 else f"{value:.4f}"

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The slowest answer to a modest client beside the heaviest requests of each kind. It prints the table of `docs/benchmarks.md`."""
+"""The slowest answer to a modest client beside the heaviest requests of each kind."""
 
 import argparse
 import statistics

@@ -8,6 +8,7 @@ import argparse
 import re
 import statistics
 import sys
+from dataclasses import replace
 from pathlib import Path
 
 import bench_results
@@ -27,9 +28,11 @@ HEADLINES = {
     "leader killed: pause of the Java client, median session, ms": "pause when the leader is killed, median of nine Java clients, ms",
     "leader stopped (SIGTERM): pause of the Java client, median session, ms": "the same when the leader is stopped, ms",
     "leader stopped (SIGTERM): pause of the Java client, slowest session, ms": "the same for the slowest of those clients, ms",
+    "a restarted follower serves, s": "restart of a member with 2 million znodes, s",
+    "an emptied follower serves, s": "resync of that member, s",
 }
 # The file has further figures of each load, such as its processor time.
-SHOWN = (RATE, ": p99 ms", ", MiB", ", ms", "for a single write")
+SHOWN = (RATE, ": p99 ms", ", MiB", ", ms", ", s")
 UNMEASURED = "These figures are not measured yet. `make bench` writes them."
 
 
@@ -64,22 +67,23 @@ def table(figures: Figures, labels: dict[str, str], zookeeper: str) -> str:
     return "\n".join([head, "|---" * len(lines[0]) + "|", *body])
 
 
-def part_block(measurement: Measurement) -> str:
+def part_block(measurement: Measurement, first: Measurement) -> str:
+    """Names the machine unless the `first` table has done so."""
     setting = measurement.setting
     labels = {row: re.sub(r"^(3 members( with TLS)?|standalone):? ", "", row) for row in measurement.rows if row.endswith(SHOWN)}
     busy = f" Other work used {measurement.other_cores:.2f} cores." if measurement.other_cores else ""
+    is_known = measurement is not first and replace(setting, date="", commit="") == replace(first.setting, date="", commit="")
+    machine = "" if is_known else f"\nServers and load shared {setting.cores} cores ({setting.machine}).\nThe Java server ran on {setting.jvm}."
     return (
         f"{table(Figures(measurement.rows), labels, setting.zookeeper)}\n\n"
-        f"Measured on {setting.date} at commit {setting.commit}, in {measurement.passes} alternating passes of {measurement.secs:g} s.\n"
-        f"Servers and load shared {setting.cores} cores ({setting.machine}).{busy}\n"
-        f"The Java server ran on {setting.jvm}."
+        f"Measured on {setting.date} at commit {setting.commit}, in {measurement.passes} alternating passes of {measurement.secs:g} s.{busy}{machine}"
     )
 
 
 def readme_block(results: dict[str, Measurement], has_chart: bool) -> str:
     # The README does not explain the floor.
     figures = Figures({row: {name: cells[name] for name in (OURS, JAVA)} for measurement in results.values() for row, cells in measurement.rows.items()})
-    paragraphs = [f"![Operations a second of one server: ZkEnsemble and the Java server]({CHART})"] if has_chart else []
+    paragraphs = [f"![Operations a second of three members: ZkEnsemble and the Java server]({CHART})"] if has_chart else []
     if labels := {row: label for row, label in HEADLINES.items() if row in figures.rows}:
         measurements = list(results.values())
         commits = " and ".join(sorted({one.setting.commit for one in measurements}))
@@ -111,11 +115,11 @@ def with_blocks(page: Path, blocks: dict[str, str]) -> str:
 def rendered(root: Path) -> dict[str, str]:
     """The content that the pages and the chart must have, by path."""
     results = bench_results.load(root)
-    standalone = results.get("standalone")
-    chart = draw(Figures(standalone.rows), NAMES | {JAVA: f"Java {standalone.setting.zookeeper}"}) if standalone else None
+    three = results.get("ensemble")
+    chart = draw(Figures(three.rows), NAMES | {JAVA: f"Java {three.setting.zookeeper}"}) if three else None
     return {
         README: with_blocks(root / README, {"summary": readme_block(results, bool(chart))}),
-        BENCHMARKS: with_blocks(root / BENCHMARKS, {part: part_block(results[part]) if part in results else UNMEASURED for part in PUBLISHED}),
+        BENCHMARKS: with_blocks(root / BENCHMARKS, {part: part_block(results[part], next(iter(results.values()))) if part in results else UNMEASURED for part in PUBLISHED}),
     } | ({CHART: chart} if chart else {})
 
 

@@ -7,12 +7,12 @@ import shutil
 import statistics
 import subprocess
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from pathlib import Path
 
 from bench_figures import RATE, Figures
-from bench_servers import BEFORE, ETCD, FLOOR, LOAD, SHAPE, Builds, Other, etcd, floors
+from bench_servers import BEFORE, ETCD, FLOOR, LOAD, NETTY, SHAPE, Builds, Other, etcd, floors
 from zkharness import java
 from zkharness.certificates import Authority
 from zkharness.chdb import Chdb
@@ -49,14 +49,18 @@ ROWS: dict[str, list[Point]] = {
 }
 THROUGH_PROXY = [("get", 100, 1, 1), ("set", 100, 1, 1), ("get", 100, 16, 32), ("set", 100, 16, 32), ("set", 1_000_000, 90, 1)]
 FLOORS = (FLOOR, SHAPE)
-SERVERS = (*FLOORS, OURS, JAVA, ETCD)
+SERVERS = (*FLOORS, OURS, JAVA, NETTY, ETCD)
+JVMS = (JAVA, NETTY)
+WITH_NETTY = {"serverCnxnFactory": "org.apache.zookeeper.server.NettyServerCnxnFactory"}
+# The tree of the part `restart`, and the time for which a member misses writes.
+LARGE_TREE, AWAY_S = 2_000_000, 10
 ZOOKEEPERS = (OURS, BEFORE, JAVA)
 # The servers that each part can measure.
 PARTS = {
-    "ensemble": (*FLOORS, *ZOOKEEPERS),
+    "ensemble": (*FLOORS, *ZOOKEEPERS, NETTY),
     "failover": ZOOKEEPERS,
     "standalone": (*SERVERS, BEFORE),
-    **dict.fromkeys(("tls", "clickhouse", "clickhouse3", "keepermap", "start"), ZOOKEEPERS),
+    **dict.fromkeys(("tls", "restart", "clickhouse", "clickhouse3", "keepermap", "start"), ZOOKEEPERS),
     "proxy": (OURS,),
 }
 CPU = ": server CPU s per 1,000 ops"
@@ -83,6 +87,28 @@ def check_jvm(member: Member) -> None:
         raise RuntimeError(f"{member} runs with {' '.join(tuning)}, and not with {JVM}")
 
 
+def in_turn(members: list[Member]) -> list[Member]:
+    """The leader comes last."""
+    return sorted(members, key=lambda member: member.mode() == "leader")
+
+
+@contextlib.contextmanager
+def java_pauses(members: list[Member], classes: str) -> Iterator[list[int]]:
+    """After the block, the list has the longest pause of each session of the Java client, in milliseconds."""
+    gaps: list[int] = []
+    command = java.command(classes, "GapProbe", ",".join(member.address for member in members), PROBE_SESSIONS)
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as client:
+        try:
+            if "ready\n" not in (client.stdout or ()):
+                raise RuntimeError("the Java client ended before it wrote")
+            yield gaps
+            gaps += [int(line) for line in client.communicate(timeout=60)[0].splitlines() if line.isdecimal()]
+        finally:
+            client.kill()
+    if len(gaps) != PROBE_SESSIONS:
+        raise RuntimeError("a session of the Java client failed")
+
+
 class Bench:
     """Measures one part. The caller ends the members that still run afterwards."""
 
@@ -93,6 +119,7 @@ class Bench:
         self.builds = builds
         self.etcd = etcd
         self.figures = Figures()
+        self.settings: dict[str, object] = dict(SETTINGS)
         self.other_cores: list[float] = []
         # Signs the certificates if the part uses TLS.
         self.authority: Authority | None = None
@@ -111,6 +138,8 @@ class Bench:
             self.throughput(servers, 1, "standalone")
         elif part == "failover":
             self.failover(servers)
+        elif part == "restart":
+            self.catch_up(servers)
         else:
             one_pass = {"keepermap": self.keeper_map, "start": self.restarts, "proxy": self.proxy}[part]
             for server in self.turns(servers):
@@ -127,10 +156,10 @@ class Bench:
         return directory
 
     def fresh(self, server: str, members: int) -> list[Member]:
-        impl = JAVA if server == JAVA else OURS
+        impl, settings = JAVA if server in JVMS else OURS, self.settings | (WITH_NETTY if server == NETTY else {})
         if members == 1:
-            return [Member(self.empty_directory(server), impl, settings=SETTINGS)]
-        return list(Ensemble(self.empty_directory(server), [impl] * members, SETTINGS).members)
+            return [Member(self.empty_directory(server), impl, settings=settings)]
+        return list(Ensemble(self.empty_directory(server), [impl] * members, settings).members)
 
     def start(self, server: str, members: list[Member]) -> float:
         """Starts all and returns the milliseconds until the last of them served."""
@@ -139,9 +168,9 @@ class Bench:
         for member in members:
             member.launch()
         for member in members:
-            member.wait_ready()
+            member.wait_ready(600)
         took = time.monotonic() - began
-        if server == JAVA:
+        if server in JVMS:
             check_jvm(members[0])
         return took * 1000
 
@@ -156,7 +185,7 @@ class Bench:
 
     def start_with_tls(self, server: str, members: list[Member], authority: Authority) -> Sequence[Target]:
         own = authority.issue(server)
-        settings = {"sslQuorum": "true", "ssl.clientAuth": "none", "serverCnxnFactory": "org.apache.zookeeper.server.NettyServerCnxnFactory"}
+        settings = {"sslQuorum": "true", "ssl.clientAuth": "none"} | WITH_NETTY
         for prefix in ("ssl", "ssl.quorum"):
             settings |= own.settings(f"{prefix}.keyStore", "pem") | authority.trust.settings(f"{prefix}.trustStore", "pem")
         ports = [free_port() for _ in members]
@@ -173,7 +202,7 @@ class Bench:
 
     def warm_up(self, server: str, load: Callable[[float], Report]) -> None:
         """Gives the compilers of a JVM time until the rate is steady."""
-        if server != JAVA:
+        if server not in JVMS:
             load(min(SHORT_WARM_UP_S, self.secs))
             return
         rates: list[float] = []
@@ -210,7 +239,7 @@ class Bench:
                         self.note("{} {} {} B, {} x {}".format(name, *point), server, self.drive(server, targets, point, self.secs, LEAD_IN_S))
                         if point == SINGLE_WRITES and server != ETCD:
                             self.count_sleeps(name, server, targets)
-                    if point == PIPELINED_WRITES and server in ZOOKEEPERS:
+                    if point == PIPELINED_WRITES and server in (*ZOOKEEPERS, NETTY):
                         self.figures.add(f"{name}: RSS of a member after the writes, MiB", server, rss_mib(running[server]))
 
     def count_sleeps(self, name: str, server: str, targets: Sequence[Target]) -> None:
@@ -232,26 +261,49 @@ class Bench:
 
     def end_leader(self, server: str, members: list[Member], classes: str, row: str, end: Callable[[Member], object]) -> None:
         """Notes the longest time without an acknowledged write. The Java client waits before it connects again, and zk-load does not."""
-        command = java.command(classes, "GapProbe", ",".join(member.address for member in members), PROBE_SESSIONS)
-        with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as client:
-            try:
-                if "ready\n" not in (client.stdout or ()):
-                    raise RuntimeError(f"{server}: the Java client ended before it wrote")
-                leader = next(member for member in members if member.mode() == "leader")
-                probe = LOAD.start_probe(members, secs=BEFORE_END_S + AFTER_END_S)
-                time.sleep(BEFORE_END_S)
-                end(leader)
-                report = probe.finish()
-                gaps = [int(line) for line in client.communicate(timeout=60)[0].splitlines() if line.isdecimal()]
-            finally:
-                client.kill()
-        if len(gaps) != PROBE_SESSIONS:
-            raise RuntimeError(f"{server}, {row}: a session of the Java client failed")
+        with java_pauses(members, classes) as gaps:
+            leader = in_turn(members)[-1]
+            probe = LOAD.start_probe(members, secs=BEFORE_END_S + AFTER_END_S)
+            time.sleep(BEFORE_END_S)
+            end(leader)
+            report = probe.finish()
         self.figures.add(f"{row}: pause of the Java client, median session, ms", server, statistics.median(gaps))
         self.figures.add(f"{row}: pause of the Java client, slowest session, ms", server, max(gaps))
         self.figures.add(f"{row}: longest pause of a client that reconnects at once, ms", server, report["max_gap_ms"])
         print(f"  {server} {row}: Java client {sorted(gaps)} ms, zk-load {report['max_gap_ms']} ms", flush=True)
         self.start(server, [leader])
+
+    def catch_up(self, servers: list[str]) -> None:
+        """The ways in which a member with a large tree comes back."""
+        self.settings |= {"initLimit": 150, "syncLimit": 15}
+        classes = java.compiled(self.empty_directory("classes"))
+        running = {server: self.started(server, 3) for server in servers}
+        for members in running.values():
+            LOAD.fill(members[0], LARGE_TREE, multi=1000)
+        for server in self.turns(servers):
+            follower, other, leader = members = in_turn(running[server])
+            follower.stop()
+            shutil.rmtree(follower.data / "version-2")
+            secs = {"an emptied follower": self.start(server, [follower])}
+            follower.stop()
+            secs["a restarted follower"] = self.start(server, [follower])
+            follower.stop()
+            load = LOAD.start("run", [other, leader], op="set", sessions=16, depth=16, rate=2000, secs=10**6, until_eof=True)
+            try:
+                time.sleep(AWAY_S)
+                secs[f"a follower that was away for {AWAY_S} s of 2,000 writes a second"] = self.start(server, [follower])
+            finally:
+                load.finish()
+            with java_pauses(members, classes) as gaps:
+                began = time.monotonic()
+                for member in members:
+                    member.stop()
+                    self.start(server, [member])
+                self.figures.add("rollout of all three, s", server, time.monotonic() - began)
+            self.figures.add("rollout: longest pause of the Java client, median session, ms", server, statistics.median(gaps))
+            for row, ms in secs.items():
+                self.figures.add(f"{row} serves, s", server, ms / 1000)
+            print(f"  {server}: {[round(ms) for ms in secs.values()]} ms, pauses {sorted(gaps)} ms", flush=True)
 
     def clickhouse(self, servers: list[str], count: int, name: str) -> None:
         """The paced mix comes last, because it adds znodes."""

@@ -6,6 +6,7 @@ The compiler makes code that runs rarely here small instead of fast. So the load
 
 import argparse
 import os
+import shutil
 import subprocess
 from collections.abc import Sequence
 from pathlib import Path
@@ -52,6 +53,12 @@ def train(bench: Bench) -> None:
     follower = next(member for member in members if member.mode() == "follower")
     follower.stop()
     run_clickhouse([member for member in members if member is not follower])
+    follower.start()
+    # An emptied member gets a SNAP, and the next start loads it.
+    follower.stop()
+    shutil.rmtree(follower.data / "version-2")
+    follower.start()
+    follower.stop()
     follower.start()
     run_loads(bench, members, 0.25)
     for member in members:

@@ -17,6 +17,8 @@ from zkharness.servers import OURS, end_all, listens, wait_until
 
 # The shape is a floor that syncs on a second thread, as our server does.
 FLOOR, SHAPE, BEFORE, ETCD = "floor", "shape", "before", "etcd"
+# The Java server with Netty in place of its default for connections.
+NETTY = "netty"
 TARGET = Path(os.environ.get("CARGO_TARGET_DIR", REPO / "target")).absolute()
 CARGO = REPO / "packaging/profile/cargo.sh"
 LOAD = Load(TARGET / "release" / "zk-load")

@@ -16,8 +16,8 @@ from zkharness.servers import OURS, Ensemble, Member, wait_until
 
 MILLION = 1_000_000
 REMOVED = 20_000
-# Their paths nearly fill one transaction.
-CLOSED_AT_ONCE = 70_000
+# A session with a few more ends in pieces.
+CLOSED_AT_ONCE = 260_000
 Work = Iterator[tuple[str, Callable[[], object]]]
 
 
@@ -52,7 +52,7 @@ def ephemerals(member: Member) -> Work:
 def one_close(member: Member) -> Work:
     owner = connect(member)
     largest.fill(owner, "/e", CLOSED_AT_ONCE, wire.EPHEMERAL)
-    yield f"the close of a session with {CLOSED_AT_ONCE:,} of them, while a voter is down", lambda: largest.done(owner, "closeSession")
+    yield f"the close of a session with {CLOSED_AT_ONCE:,} of them, in one transaction", lambda: largest.done(owner, "closeSession")
 
 
 def containers(member: Member) -> Work:
@@ -91,8 +91,6 @@ def measure(scene: Callable[[Member], Work], size: int) -> Iterator[tuple[str, f
     settings["metricsProvider.className"] = "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider"
     with scratch() as root:
         members = Ensemble(root, [OURS] * size, settings).members if size > 1 else [Member(root, OURS, settings=settings)]
-        if scene is one_close:
-            members = members[:2]
         ports = [free_port() for _ in members]
         for member, port in zip(members, ports, strict=True):
             member.config.write_text(f"{member.config.read_text()}metricsProvider.httpPort={port}\n")

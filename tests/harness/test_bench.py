@@ -112,17 +112,18 @@ def test_a_part_replaces_its_own_table_and_keeps_the_others(root: Path) -> None:
     assert "| writes a second, one at a time | 1,000 (950 to 1,100) | 3,000 (2,900 to 3,100) | 3.0 times better |\n" in readme
     assert "nine Java clients, ms | 1,000 (950 to 1,100) | 3,000 (2,900 to 3,100) | 3.0 times worse |\n" in readme
     assert "7,777" not in readme + benchmarks
-    assert benchmarks.count(UNMEASURED) == 2
+    assert benchmarks.count(UNMEASURED) == 3
     assert all(fact in benchmarks for fact in ("Java 3.9.0", "2001-02-03", "abc1234", "3 alternating passes of 10 s", "2 cores (Model 1, 8 GiB)", "openjdk 17"))
     # The text outside the markers is as it was.
     bench_results.save(root, {})
     bench_pages.rewrite(root)
+    (root / CHART).unlink()
     assert contents(root) == empty
 
 
-def test_the_chart_shows_a_standalone_server_and_names_a_tie(root: Path) -> None:
-    rows: Rows = {f"standalone get 100 B, 16 x 32{RATE}": CLEAR, f"standalone set 100 B, 1 x 1{RATE}": {"ours": [10, 20, 30], "java": [15, 25, 35]}}
-    publish("standalone", measured(rows), root)
+def test_the_chart_shows_three_members_and_names_a_tie(root: Path) -> None:
+    rows: Rows = {f"3 members get 100 B, 16 x 32{RATE}": CLEAR, f"3 members set 100 B, 1 x 1{RATE}": {"ours": [10, 20, 30], "java": [15, 25, 35]}}
+    publish("ensemble", measured(rows), root)
     texts = {element.text for element in ElementTree.parse(root / CHART).iter()}
     assert texts >= {"Reads, 16 sessions x 32 in flight", "Writes, one at a time: a tie with Java", "3,000", "Java 3.9.0"}
     assert f"]({CHART})" in (root / README).read_text()
