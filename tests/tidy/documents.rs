@@ -116,7 +116,7 @@ fn a_map_is_read_from_the_fenced_block_under_its_heading() {
 
 #[test]
 fn the_list_of_deletions_names_files_and_tests_that_exist() {
-    let page = std::fs::read_to_string(root().join("server/ARCHITECTURE.md")).expect("the page");
+    let page = std::fs::read_to_string(root().join("server/BOUNDS.md")).expect("the page");
     let section =
         page.split("\n## ").find(|section| section.starts_with("What deletes data")).expect("the list");
     let code: Vec<Source> =
