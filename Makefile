@@ -48,11 +48,11 @@ test: ## every claim once: the above, real clients, Java members, the operator o
 	@$(SETUP) test
 	@$(RUN_TESTS) test
 
-test-full: ## the above, all suites of other projects, all of Kubernetes, long sweeps; goes on where it was stopped
+test-full: ## the above, all suites of other projects, all of Kubernetes, long sweeps; AREA=server runs one area
 	@$(SETUP) full
-	@$(RUN_TESTS) full
+	@$(RUN_TESTS) full --area="$(AREA)"
 
-test-release: ## two builds of a release, and each way to install it; goes on where it was stopped
+test-release: ## a release, and each way to install it; leaves its files in target/tested
 	@$(SETUP) release-tests
 	@$(RUN_TESTS) release
 
@@ -79,7 +79,7 @@ release: ## images, chart, install.yaml, packages, the plugin, checksums and SBO
 	@$(SETUP) release
 	@packaging/release.py release
 
-publish: ## the above, then pushes images and chart to REGISTRY=HOST/PATH and signs them with COSIGN_KEY
+publish: ## the above, then pushes images and chart to REGISTRY=HOST/PATH and signs them with COSIGN_KEY; DIST=DIR builds nothing
 	@$(SETUP) release
 	@packaging/release.py publish
 

@@ -11,8 +11,9 @@ import package
 import plugin
 from archives import write
 from build import Build
+from images import RECIPES
 from programs import stripped
-from project import run, say
+from project import Architecture, Failure, run, say
 from registry import Registry
 
 CHECKSUMS = "SHA256SUMS"
@@ -55,6 +56,24 @@ def assemble(built: Build, registry: Registry, folder: Path) -> Dist:
         plugins[platform] = archive = plugin.archive(stripped(programs / plugin.NAME, architecture), platform, built.tag, folder)
         sbom(f"file:{archive}", plugin.NAME, built.tag, archive.with_name(archive.name.replace(".tar.gz", ".cdx.json")))
     plugin.krew(plugins, built.tag, folder)
-    sums = "".join(f"{hashlib.sha256(file.read_bytes()).hexdigest()}  {file.name}\n" for file in sorted(folder.iterdir()))
-    write(folder / CHECKSUMS, sums.encode())
+    write(folder / CHECKSUMS, checksums(folder).encode())
     return dist
+
+
+def checksums(folder: Path) -> str:
+    """Leaves out the list itself and its signature."""
+    files = [file for file in sorted(folder.iterdir()) if file.is_file() and not file.name.startswith(CHECKSUMS)]
+    return "".join(f"{hashlib.sha256(file.read_bytes()).hexdigest()}  {file.name}\n" for file in files)
+
+
+def assembled(folder: Path, registry: Registry) -> Dist:
+    """The release that `assemble` has written for this registry."""
+    charts = list(folder.glob("zk-operator-*.tgz"))
+    if len(charts) != 1 or not (folder / CHECKSUMS).is_file():
+        raise Failure(f"DIST={folder}: the folder has no release; `make test-release` writes one to target/tested")
+    if differing := set(checksums(folder).splitlines()) ^ set((folder / CHECKSUMS).read_text().splitlines()):
+        raise Failure(f"DIST={folder}: {min(differing).partition('  ')[2]} does not match {CHECKSUMS}; copy the release again")
+    tag = charts[0].name.removeprefix("zk-operator-").removesuffix(".tgz")
+    if f'"{registry.name("zk-operator")}:{tag}"' not in (folder / "install.yaml").read_text():
+        raise Failure(f"DIST={folder}: the release names another registry; build it with `make test-release FOR_REGISTRY=HOST/PATH`")
+    return Dist(folder, tag, {name: [folder / f"{name}-{tag}-{architecture}.tar" for architecture in Architecture] for name in RECIPES}, charts[0])

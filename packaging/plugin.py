@@ -36,7 +36,7 @@ def archive(program: bytes, platform: Platform, version: str, output: Path) -> P
 
 
 def built_elsewhere() -> dict[Platform, bytes]:
-    """The programs in the folder PLUGINS, as the workflow `release` leaves them there."""
+    """The programs in the folder PLUGINS, as the workflow `test-release` leaves them there."""
     if not (folder := os.environ.get("PLUGINS")):
         return {}
     try:

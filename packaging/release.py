@@ -12,7 +12,7 @@ from pathlib import Path
 from archives import Tree, write
 from build import build
 from deploy import checked_cluster, deploy
-from dist import assemble
+from dist import assemble, assembled
 from project import REGISTRY, TARGET, VERSION, Architecture, Failure, is_set, main_of
 from publish import publish, signer
 from registry import Registry
@@ -44,7 +44,8 @@ def publish_release() -> None:
     options = signer()
     with registry.login():
         registry.check()
-        dist = assemble(build(Architecture), registry, TARGET / "dist")
+        tested = os.environ.get("DIST")
+        dist = assembled(Path(tested), registry) if tested else assemble(build(Architecture), registry, TARGET / "dist")
         publish(dist, registry, options)
     chart = f"oci://{registry.name('charts/zk-operator')} --version {dist.tag}{' --plain-http' * registry.plain_http}"
     print(f"helm install zk-operator {chart} --namespace zk-operator --create-namespace")

@@ -9,32 +9,11 @@ jobs:
     uses: ./.github/workflows/test.yaml
   test-release:
     uses: ./.github/workflows/test-release.yaml
-  plugin:
-    strategy:
-      matrix:
-        include:
-          - {platform: darwin-arm64, runner: macos-15, program: kubectl-zk}
-          - {platform: darwin-amd64, runner: macos-15-intel, program: kubectl-zk}
-          - {platform: windows-amd64, runner: windows-2025, program: kubectl-zk.exe}
-    runs-on: ${{ matrix.runner }}
-    timeout-minutes: 60
-    env:
-      CARGO_PROFILE_RELEASE_DEBUG: "false"
-    steps:
-      - uses: actions/checkout@v5
-        with:
-          persist-credentials: false
-      - run: rustup toolchain install --no-self-update
-      - run: cargo run --release --locked --no-default-features --bin kubectl-zk -- --version
-      - uses: actions/upload-artifact@v4
-        with:
-          name: plugin-${{ matrix.platform }}
-          path: target/release/${{ matrix.program }}
-          if-no-files-found: error
+  test-full:
+    uses: ./.github/workflows/test-full.yaml
   publish:
-    needs: [test, test-release, plugin]
+    needs: [test, test-full, test-release]
     runs-on: ubuntu-24.04
-    # The images take their libraries from the package sources of the machine that builds them.
     container: rust:bookworm
     timeout-minutes: 90
     permissions:
@@ -53,9 +32,9 @@ jobs:
           persist-credentials: false
       - uses: actions/download-artifact@v5
         with:
-          pattern: plugin-*
-          path: target/plugins
-      - run: make publish PLUGINS=target/plugins "REGISTRY=ghcr.io/${GITHUB_REPOSITORY_OWNER,,}"
+          name: tested
+          path: target/dist
+      - run: make publish DIST=target/dist "REGISTRY=ghcr.io/${GITHUB_REPOSITORY_OWNER,,}"
         shell: bash
         env:
           REGISTRY_USER: ${{ github.actor }}

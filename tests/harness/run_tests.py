@@ -14,8 +14,10 @@ import signal
 import subprocess
 import sys
 import time
+from dataclasses import replace
 
 from runner import cargo, dependencies, report, results
+from runner.areas import SUITES
 from runner.execution import Ending, run_all
 from runner.progress import Sources
 from runner.stages import Stage, stages
@@ -29,12 +31,15 @@ TAIL_LINES = 80
 def arguments() -> tuple[argparse.Namespace, list[Stage]]:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("level", nargs="?", type=Level, default=Level.TEST, choices=list(Level))
+    parser.add_argument("--area", default="", help=f"runs only the suites of these areas, by comma: {', '.join(SUITES)}")
     parser.add_argument("--only", default="", help="stages to run, by comma; their builds run too, and all their tests run again")
     parser.add_argument("--skip", default="", help="stages to leave out, by comma")
     parser.add_argument("--list", action="store_true", help="print the stages and their commands")
     parser.add_argument("--times", action="store_true", help="print the wall and CPU time of the slowest files and tests of the last run")
     given = parser.parse_args()
-    known = stages(given.level)
+    if given.area and not set(given.area.split(",")) <= set(SUITES):
+        parser.error(f"no such area: {given.area}; known: {', '.join(SUITES)}")
+    known = [replace(stage, command=[*stage.command, f"--area={given.area}"]) if given.area and stage.has_tests else stage for stage in stages(given.level)]
     only, skip = (set(filter(None, names.split(","))) for names in (given.only, given.skip))
     if unknown := (only | skip) - {stage.name for stage in known}:
         parser.error(f"no such stage: {', '.join(sorted(unknown))}; known: {', '.join(stage.name for stage in known)}")
@@ -57,11 +62,11 @@ def keep_what_holds(level: Level, selected: list[Stage], resume: bool) -> None:
             print(f"{stage.name}: {len(kept)} tests have passed in an earlier run of the same sources")
 
 
-def listed(level: Level, endings: dict[str, Ending]) -> tuple[dict[str, list[str]], list[results.Result]]:
+def listed(level: Level, area: str, endings: dict[str, Ending]) -> tuple[dict[str, list[str]], list[results.Result]]:
     """Each test that pytest and cargo know, with the stages that must have run it; and the faults of that list."""
     file = level.logs / "listed.json"
     file.unlink(missing_ok=True)
-    done = subprocess.run([VENV_PYTHON, "-m", "pytest", "--collect-only", "-qq", f"--level={level}"], cwd=REPO, capture_output=True, text=True)
+    done = subprocess.run([VENV_PYTHON, "-m", "pytest", "--collect-only", "-qq", f"--level={level}", f"--area={area}"], cwd=REPO, capture_output=True, text=True)
     if done.returncode != 0:
         print(done.stdout + done.stderr)
         return {}, [results.Result("the list of all tests", "failed", f"pytest's exit code is {done.returncode}")]
@@ -74,14 +79,14 @@ def listed(level: Level, endings: dict[str, Ending]) -> tuple[dict[str, list[str
     return known, faults
 
 
-def run(level: Level, selected: list[Stage], resume: bool) -> int:
+def run(level: Level, area: str, selected: list[Stage], resume: bool) -> int:
     def ended(stage: Stage, ending: Ending) -> None:
         if ending.fault and ending.seconds:
             lines = (level.logs / f"{stage.name}.log").read_text(errors="replace").splitlines()
             print("\n".join([line for line in lines if not line.startswith('{"reason":')][-TAIL_LINES:]))
         print(report.row(stage.name, results.read(results.file_of(level, stage.name)), ending), flush=True)
 
-    began, left_out = time.monotonic(), [stage.name for stage in stages(level) if stage not in selected]
+    began, left_out = time.monotonic(), [stage.name for stage in stages(level) if all(stage.name != chosen.name for chosen in selected)]
     level.logs.mkdir(parents=True, exist_ok=True)
     (level.logs / "test_programs.log").unlink(missing_ok=True)
     keep_what_holds(level, selected, resume)
@@ -90,7 +95,7 @@ def run(level: Level, selected: list[Stage], resume: bool) -> int:
     if not left_out and not endings.get("test_programs", Ending(fault="not built")).fault:
         dependencies.save()
 
-    known, faults = listed(level, endings)
+    known, faults = listed(level, area, endings)
     strict = os.environ.get("CI", "false").lower() not in ("", "0", "false")
     judged = {"list": faults}
     print(f"\nThe run took {(time.monotonic() - began) / 60:.1f} min. The logs are in {level.logs}.")
@@ -98,7 +103,7 @@ def run(level: Level, selected: list[Stage], resume: bool) -> int:
         due = [test for test, places in known.items() if name in places]
         judged[name] = report.judged(name, results.read(results.file_of(level, name)), due, endings[name], strict)
         print(report.row(name, judged[name], endings[name]), *report.failures(judged[name]), sep="\n")
-    print(*report.failures(faults), "", *report.closing(judged, left_out), sep="\n", flush=True)
+    print(*report.failures(faults), "", *report.closing(judged, left_out + ["the other areas"] * bool(area)), sep="\n", flush=True)
     return int(any(report.count(found, "failed") for found in judged.values()))
 
 
@@ -115,7 +120,7 @@ def main() -> int:
     for number in (signal.SIGHUP, signal.SIGINT, signal.SIGTERM):
         if signal.getsignal(number) != signal.SIG_IGN:
             signal.signal(number, lambda received, _: sys.exit(128 + received))
-    return run(given.level, selected, resume=not given.only)
+    return run(given.level, given.area, selected, resume=not given.only)
 
 
 if __name__ == "__main__":

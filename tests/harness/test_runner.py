@@ -9,7 +9,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from runner import cargo, dependencies, report, results
+from runner import areas, cargo, dependencies, report, results
 from runner.execution import Ending, run_all
 from runner.progress import OF_RELEASE, Sources, suite_of
 from runner.results import Result
@@ -98,6 +98,8 @@ FILES = {
     "tests/k8s_operator/conftest.py": "",
     "packaging/images.py": "",
     "packaging/profile/zk-server.profdata": "",
+    "LICENSE": "",
+    "src/plan/lib.rs": "",
 }
 TESTS = {
     "tests/backup/test_agent.py": 'glob("*.md")',
@@ -108,7 +110,7 @@ TESTS = {
     "tests/k8s_operator/test_pods.py": "",
     "tests/release/test_files.py": "",
 }
-REPEATED = ["0123456", "0123456", "013", "0123456", "03", "3", "1345", "0123456", "36", "03", "13", "23", "3", "34", "1345", "36"]
+REPEATED = ["0123456", "0123456", "013", "0123456", "03", "3", "1345", "0123456", "36", "013456", "013456", "03", "13", "23", "3", "34", "1345", "36"]
 
 
 @pytest.mark.parametrize(("changed", "repeated"), list(zip(FILES | TESTS, REPEATED, strict=True)))
@@ -124,6 +126,19 @@ def test_a_change_repeats_the_tests_that_use_the_file_and_no_others(tmp_path, ch
     after = Sources(tmp_path)
     assert "".join(str(number) for number, result in enumerate(passed) if not after.still_holds(result)) == repeated
     assert not before.still_holds(Result(passed[0].test, "failed", sources=passed[0].sources))
+
+
+def test_each_suite_has_an_area_that_contributors_can_look_up():
+    files = [str(file.relative_to(REPO)) for file in (*REPO.glob("tests/**/test_*.py"), *cargo.targets())]
+    assert [file for file in files if not areas.has_suite(",".join(areas.SUITES), file)] == []
+    assert [place for places in areas.SUITES.values() for place in places if not (REPO / place).exists()] == []
+    assert not areas.has_suite("server", "tests/planner/main.rs")
+    assert re.findall(r"^\|[^|]+\| `(\w+)` \|", (REPO / "CONTRIBUTING.md").read_text(), re.M) == list(areas.SUITES)
+
+
+def test_the_suites_of_the_server_alone_start_no_other_program():
+    tests = {name: text for name, text in Sources(REPO).files.items() if suite_of(name) and areas.is_below(name, areas.SERVER_ALONE)}
+    assert tests and [name for name, text in tests.items() if re.search(rb'with_name\("(zk-operator|kubectl-zk)|zkharness\.(charts|operators)', text)] == []
 
 
 def test_only_a_release_imports_the_modules_that_count_as_its_own():

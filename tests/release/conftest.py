@@ -1,22 +1,22 @@
 """A release of this checkout, and a registry."""
 
 import os
+import shutil
 import subprocess
 from pathlib import Path
 
 import pytest
 from engine import BASE, build_base, write_engine
-from making import Registry, call, make
+from making import FOR_REGISTRY, Registry, call, make
 from project import TARGET, tool
 
 
 @pytest.fixture(scope="session")
-def dist(tmp_path_factory):
-    """A copy of what `make release` writes: `make publish` writes there too."""
-    make("release")
-    folder = tmp_path_factory.mktemp("release") / "dist"
-    subprocess.run(["cp", "-a", TARGET / "dist", folder], check=True)
-    return folder
+def dist():
+    """A copy of what `make release` writes, because `make publish` writes there too. The workflow `release` publishes this copy."""
+    make("release", REGISTRY=FOR_REGISTRY)
+    shutil.rmtree(TARGET / "tested", ignore_errors=True)
+    return shutil.copytree(TARGET / "dist", TARGET / "tested")
 
 
 @pytest.fixture(scope="session")

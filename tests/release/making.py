@@ -5,13 +5,15 @@ import os
 import subprocess
 
 import pytest
-from project import tool
+from project import REGISTRY, tool
 from zkharness.places import CACHE, REPO
 from zkharness.ports import free_port
 from zkharness.servers import listens, wait_until
 
 # The first of these tests waits for the build of the release.
 WITH_A_BUILD = [pytest.mark.release, pytest.mark.timeout(7200)]
+# The registry that the tested files name. The tests push only to registries of their own.
+FOR_REGISTRY = os.environ.get("FOR_REGISTRY") or REGISTRY
 USER, PASSWORD = "publisher", "secret"
 # The password with bcrypt.
 HASH = "$2b$04$eGwMzleMMhLfULJACbm8x.m4Sd7q21DF1IFL9wGmn7mm0KgkMqIqK"

@@ -6,6 +6,7 @@ import tarfile
 from pathlib import Path
 
 import chart
+import dist
 import pytest
 import yaml
 from build import is_release, tag_of
@@ -85,3 +86,20 @@ def test_the_chart_has_no_ignored_file_and_no_time(tmp_path, monkeypatch):
     (tmp_path / "charts/zk-operator/templates/.deployment.yaml.swp").write_text("{{")
     monkeypatch.setattr(chart, "REPO", tmp_path)
     assert chart.archive(Registry.parse("example.com"), VERSION, tmp_path).read_bytes() == content
+
+
+def test_only_an_unchanged_release_for_the_same_registry_is_published(tmp_path, monkeypatch):
+    monkeypatch.setenv("PATH", str(Path(tools.helm()).parent), prepend=":")
+    registry = Registry.parse("registry.example.com/team")
+    with pytest.raises(Failure, match="has no release"):
+        dist.assembled(tmp_path, registry)
+    archive = chart.archive(registry, VERSION, tmp_path)
+    chart.manifest(archive, tmp_path)
+    (tmp_path / dist.CHECKSUMS).write_text(dist.checksums(tmp_path))
+    found = dist.assembled(tmp_path, registry)
+    assert (found.tag, found.chart) == (VERSION, archive)
+    with pytest.raises(Failure, match="another registry"):
+        dist.assembled(tmp_path, Registry.parse("example.com/team"))
+    (tmp_path / "install.yaml").write_text("edited")
+    with pytest.raises(Failure, match=r"install\.yaml does not match"):
+        dist.assembled(tmp_path, registry)

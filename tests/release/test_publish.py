@@ -29,6 +29,8 @@ def test_a_published_release_is_signed_and_its_tags_keep_their_content(dist, key
     assert f"oci://{name}/charts/zk-operator --version {tag}" in make("publish", **given)
     # A run that was interrupted can be repeated.
     make("publish", "SAME_PACKAGES=1", **given)
+    make("publish", f"DIST={TARGET / 'dist'}", **given)
+    assert "names another registry" in make("publish", f"DIST={dist}", **given, succeeds=False)
 
     (tmp_path / "config.json").write_text(json.dumps({"auths": {server.address: {"auth": base64.b64encode(f"{USER}:{PASSWORD}".encode()).decode()}}}))
     monkeypatch.setenv("DOCKER_CONFIG", str(tmp_path))

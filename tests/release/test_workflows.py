@@ -12,6 +12,7 @@ import yaml
 from archives import write
 from making import call
 from project import REPO, Failure
+from runner.areas import SUITES
 
 WORKFLOWS = sorted((REPO / ".github/workflows").iterdir())
 GOOD_OUTPUT = "echo 'zoo  True  3  3  zoo-2'; echo world; echo 3 of 3 voters synced; echo 'zoo  True  5  5  zoo-2'"
@@ -33,19 +34,19 @@ def commands(job: dict[str, Any]) -> list[str]:
 
 def test_a_release_needs_the_tests() -> None:
     release = jobs(".github/workflows/release.yaml")
-    assert any(command.startswith("make publish ") for command in commands(release["publish"]))
+    assert any(command.startswith("make publish DIST=") for command in commands(release["publish"]))
     needed = "\n".join(command for name in release["publish"]["needs"] for command in commands(release[name]))
-    for pattern in (r" CI=true make test$", r"^make test-release$", r"^tests/release/getting_started\.py"):
+    for pattern in (r" CI=true make test$", r"^make test-full$", r" make test-release$", r"^tests/release/getting_started\.py"):
         assert re.search(pattern, needed, re.M), pattern
     assert release["attach"]["needs"] == "publish" and "if" not in release["attach"]
 
 
-def test_the_release_is_tested_in_the_image_that_builds_it() -> None:
-    assert jobs(".github/workflows/test-release.yaml")["test-release"]["container"]["image"] == jobs(".github/workflows/release.yaml")["publish"]["container"]
+def test_the_nightly_run_has_all_areas() -> None:
+    assert sorted(",".join(jobs(".github/workflows/test-full.yaml")["test-full"]["strategy"]["matrix"]["area"]).split(",")) == sorted(SUITES)
 
 
 def test_the_plugins_of_the_workflow_reach_the_manifest_of_krew(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    built = jobs(".github/workflows/release.yaml")["plugin"]["strategy"]["matrix"]["include"]
+    built = jobs(".github/workflows/test-release.yaml")["plugin"]["strategy"]["matrix"]["include"]
     monkeypatch.setenv("PLUGINS", str(tmp_path))
     for entry in built:
         with pytest.raises(Failure, match="PLUGINS="):
@@ -72,7 +73,7 @@ def test_the_plugin_compiles_for_other_systems(target: str, tmp_path: Path) -> N
 
 def test_the_workflows_call_targets_that_exist() -> None:
     called = {target for path in WORKFLOWS for target in re.findall(r"run: .*\bmake ([a-z-]+)", path.read_text())}
-    assert called == {"advisories", "publish", "test", "test-release"}
+    assert called == {"advisories", "publish", "test", "test-full", "test-release"}
     assert called <= set(re.findall(r"^([a-z-]+):", (REPO / "Makefile").read_text(), re.M))
 
 

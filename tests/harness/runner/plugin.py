@@ -13,6 +13,7 @@ import pytest
 from zkharness.places import REPO
 
 from . import cargo, results
+from .areas import has_suite
 from .progress import unit_of
 from .rust_tests import RustProgram, RustTest
 from .suites import Level, may_hold, stages_of
@@ -26,6 +27,7 @@ SOURCES = pytest.StashKey[str]()
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--level", type=Level, help="for run_tests.py: the level of the run")
+    parser.addoption("--area", default="", help="for run_tests.py: leaves out the suites of other areas")
     parser.addoption("--stage", help="for run_tests.py: runs the tests of this stage; without it, the tests of all stages are listed")
 
 
@@ -62,6 +64,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     level, stage = config.getoption("level"), config.getoption("stage")
     if level is None:
         return
+    items[:] = [item for item in items if has_suite(config.getoption("area"), item.nodeid.partition("::")[0])]
     places = {item.nodeid: stages_of(item.nodeid.partition("::")[0], {mark.name for mark in item.iter_markers()}, level) for item in items}
     if stage is None:
         (level.logs / "listed.json").write_text(json.dumps(places, indent=1))

@@ -7,6 +7,7 @@ import subprocess
 from functools import cache, cached_property
 from pathlib import Path, PurePosixPath
 
+from .areas import NOT_OF_THE_SERVER, SERVER_ALONE, is_below
 from .results import Result
 
 SUITE = re.compile(r"(?:.*/)?tests/[^/]+(?=/)")
@@ -69,12 +70,17 @@ class Sources:
         """The product and the harness."""
         return {name for name in self.files if suite_of(name) == "" or SHARED.match(name)}
 
+    @cached_property
+    def of_server(self) -> set[str]:
+        return {name for name in self.common if not is_below(name, NOT_OF_THE_SERVER)}
+
     def used_by(self, unit: str) -> list[str]:
         if unit in OF_EVERYTHING:
             return list(self.files)
         suite = suite_of(unit) or unit
         own = {name for name in self.files if suite_of(name) == suite and (unit_of(name) in (suite, unit) or PurePosixPath(name).stem in self.imported)}
-        code = [name for name in self.files if not is_document(name) and (name in own or name in self.common)]
+        common = self.of_server if is_below(unit, SERVER_ALONE) else self.common
+        code = [name for name in self.files if not is_document(name) and (name in own or name in common)]
         return code + self.documents_of(own)
 
     def documents_of(self, files: set[str]) -> list[str]:
