@@ -15,7 +15,7 @@ spec:
         - name: zk-proxy
           restartPolicy: Always
           # Use the image of your members. A change of it restarts the application.
-          image: ghcr.io/zkensemble/zk-server:0.2.0
+          image: ghcr.io/zkensemble/zk-server:0.3.0
           # This name has the address of each member, so the proxy gets past a lost node.
           command: [zk-server, proxy, "--members=zoo-headless:2181"]
           resources:
@@ -30,7 +30,7 @@ spec:
       containers:
         # Replace this with your application. Its connect string is 127.0.0.1:2181.
         - name: application
-          image: ghcr.io/zkensemble/zk-server:0.2.0
+          image: ghcr.io/zkensemble/zk-server:0.3.0
           command: [zk-cli, -server, "127.0.0.1:2181"]
           stdin: true
           securityContext: *restricted

@@ -16,6 +16,11 @@ else
   # The compiler optimises a function that has changed since the recording as if there were no profile.
   flags+=("-Cprofile-use=$here/zk-server.profdata" -Cllvm-args=-no-pgo-warn-mismatch)
 fi
+# The programs print it with their version. A copy of the sources without git can set the variable.
+if [ -e "$here/../../.git" ]; then
+  ZKE_COMMIT=$(git -C "$here" describe --always --dirty --abbrev=40 --exclude='*')
+  export ZKE_COMMIT
+fi
 export PROFILE_NEXT_WRAPPER=${RUSTC_WRAPPER:-}
 IFS=$'\x1f'
 CARGO_ENCODED_RUSTFLAGS="${flags[*]}" RUSTC_WRAPPER=$here/rustc.sh exec "${CARGO:-cargo}" "$@"

@@ -61,7 +61,7 @@ const EXIT_CODES: &str = "Exit codes:
 
 /// A ZooKeeper quorum server.
 #[derive(Debug, Parser)]
-#[command(name = "zk-server", version, about, after_help = EXIT_CODES)]
+#[command(name = "zk-server", version = zk_usage::version(), about, after_help = EXIT_CODES)]
 pub struct Cli {
     #[command(subcommand)]
     pub command: Command,

@@ -15,7 +15,7 @@ use super::help::GROUPS;
 /// Commands that change an ensemble are requests to the operator. It carries them out when that is safe, and the status
 /// says what it waits for. A MEMBER is an id or the name of a pod.
 #[derive(Debug, Parser)]
-#[command(name = "kubectl-zk", bin_name = "kubectl zk", version)]
+#[command(name = "kubectl-zk", bin_name = "kubectl zk", version = zk_usage::version())]
 pub(super) struct Cli {
     #[command(flatten)]
     pub(super) scope: Scope,

@@ -69,7 +69,10 @@ async fn command(cli: Cli) -> anyhow::Result<ExitCode> {
             clap_complete::generate(*shell, &mut Cli::command(), "kubectl-zk", &mut std::io::stdout());
         }
         Command::Version if as_json => {
-            println!("{}", serde_json::json!({"version": env!("CARGO_PKG_VERSION")}))
+            println!(
+                "{}",
+                serde_json::json!({"version": env!("CARGO_PKG_VERSION"), "commit": zk_usage::COMMIT})
+            )
         }
         Command::Version => print!("{}", Cli::command().render_version()),
         Command::Backups(args) if args.from.is_some() => destination::backups(args, as_json).await?,

@@ -13,7 +13,7 @@ use crate::{controller, local};
 
 /// Runs ensembles of zk-server through the ZkEnsemble resource.
 #[derive(Debug, Parser)]
-#[command(name = "zk-operator", version)]
+#[command(name = "zk-operator", version = zk_usage::version())]
 pub struct Cli {
     #[command(subcommand)]
     command: Command,

@@ -4,6 +4,7 @@ import subprocess
 import sys
 
 import pytest
+import yaml
 from zkharness import tools
 from zkharness.charts import CHART, Release
 from zkharness.chroots import READY, expect, node
@@ -15,10 +16,11 @@ from zkharness.servers import wait_until
 from zkharness.writers import assert_nothing_lost, writing
 
 
-@pytest.fixture(scope="module", params=["8d58c3f", "fc38864", "4cacb51"])
+@pytest.fixture(scope="module", params=tools.RELEASES)
 def commit(request, tmp_path_factory):
     """A release. The cluster has its images with the commit as their tag, and its server with the tag that its operator names."""
-    for arguments in (["--tag", request.param], ["--tag", "0.1.0", "zk-server"]):
+    version = yaml.safe_load((tools.released(request.param) / "charts/zk-operator/Chart.yaml").read_text())["appVersion"]
+    for arguments in (["--tag", request.param], ["--tag", version, "zk-server"]):
         folder = tmp_path_factory.mktemp("images")
         subprocess.run([sys.executable, REPO / "tests/harness/image.py", "--binaries", tools.released(request.param), "--output", folder, *arguments], check=True)
         subprocess.run([REPO / "tests/cluster/cluster.py", "load-image", *folder.glob("*.tar")], check=True)

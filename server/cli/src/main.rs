@@ -32,7 +32,7 @@ fn main() -> ExitCode {
     let printed = match options::parse(std::env::args().skip(1)) {
         Ok(Wanted::Shell(options)) => return ExitCode::from(run(*options)),
         Ok(Wanted::Help) => writeln!(io::stdout(), "{}", options::USAGE),
-        Ok(Wanted::Version) => writeln!(io::stdout(), "zk-cli {}", env!("CARGO_PKG_VERSION")),
+        Ok(Wanted::Version) => writeln!(io::stdout(), "zk-cli {}", zk_usage::version()),
         Err(error) => {
             complain(&format!("Error: {error}\n\n{}", options::USAGE));
             return ExitCode::from(USAGE);

@@ -2,11 +2,22 @@
 
 use std::ffi::OsString;
 use std::fmt::Write as _;
+use std::sync::LazyLock;
 
 use clap::{Args, Command, Parser};
 
 const DISCARDS: &str = "This command can discard data.";
 const EXAMPLES: &str = "Examples:";
+
+/// The commit of an optimised build. Other builds have none, so that a new commit compiles nothing again.
+pub const COMMIT: Option<&str> = option_env!("ZKE_COMMIT");
+
+/// What `--version` prints after the name of the program.
+pub fn version() -> &'static str {
+    static TEXT: LazyLock<String> =
+        LazyLock::new(|| format!("{} (commit {})", env!("CARGO_PKG_VERSION"), COMMIT.unwrap_or("unknown")));
+    &TEXT
+}
 
 /// What the help adds to one command.
 #[derive(Clone, Copy, Debug)]

@@ -9,9 +9,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.2.0
+    helm.sh/chart: zk-operator-0.3.0
 ---
 # Source: zk-operator/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -22,9 +22,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.2.0
+    helm.sh/chart: zk-operator-0.3.0
 rules:
   - apiGroups:
     - zkensemble.dev
@@ -226,9 +226,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.2.0
+    helm.sh/chart: zk-operator-0.3.0
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
@@ -245,9 +245,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.2.0
+    helm.sh/chart: zk-operator-0.3.0
     rbac.authorization.k8s.io/aggregate-to-view: "true"
 rules:
   - apiGroups: [zkensemble.dev]
@@ -263,9 +263,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.2.0
+    helm.sh/chart: zk-operator-0.3.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -285,9 +285,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.2.0
+    helm.sh/chart: zk-operator-0.3.0
 rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
@@ -308,9 +308,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.2.0
+    helm.sh/chart: zk-operator-0.3.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -330,9 +330,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.2.0
+    helm.sh/chart: zk-operator-0.3.0
 spec:
   selector:
     app.kubernetes.io/name: zk-operator
@@ -352,9 +352,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.2.0
+    helm.sh/chart: zk-operator-0.3.0
 spec:
   replicas: 1
   strategy:
@@ -372,9 +372,9 @@ spec:
         app.kubernetes.io/name: zk-operator
         app.kubernetes.io/instance: zk-operator
         app.kubernetes.io/part-of: zkensemble
-        app.kubernetes.io/version: "0.2.0"
+        app.kubernetes.io/version: "0.3.0"
         app.kubernetes.io/managed-by: Helm
-        helm.sh/chart: zk-operator-0.2.0
+        helm.sh/chart: zk-operator-0.3.0
     spec:
       serviceAccountName: zk-operator
       securityContext:
@@ -383,7 +383,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: zk-operator
-          image: "ghcr.io/zkensemble/zk-operator:0.2.0"
+          image: "ghcr.io/zkensemble/zk-operator:0.3.0"
           imagePullPolicy: IfNotPresent
           args:
             - run
@@ -399,9 +399,9 @@ spec:
                 fieldRef:
                   fieldPath: metadata.namespace
             - name: ZK_AGENT_IMAGE
-              value: "ghcr.io/zkensemble/zk-operator:0.2.0"
+              value: "ghcr.io/zkensemble/zk-operator:0.3.0"
             - name: ZK_SERVER_IMAGE
-              value: "ghcr.io/zkensemble/zk-server:0.2.0"
+              value: "ghcr.io/zkensemble/zk-server:0.3.0"
           ports:
             - name: metrics
               containerPort: 8080

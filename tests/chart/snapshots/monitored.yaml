@@ -9,9 +9,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.2.0
+    helm.sh/chart: zk-operator-0.3.0
 spec:
   podSelector:
     matchLabels:
@@ -33,9 +33,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.2.0
+    helm.sh/chart: zk-operator-0.3.0
 spec:
   minAvailable: 1
   selector:
@@ -53,9 +53,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.2.0
+    helm.sh/chart: zk-operator-0.3.0
 ---
 # Source: zk-operator/templates/dashboard.yaml
 apiVersion: v1
@@ -67,9 +67,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.2.0
+    helm.sh/chart: zk-operator-0.3.0
     grafana_dashboard: "1"
 data:
   zkensemble.json: |
@@ -96,9 +96,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.2.0
+    helm.sh/chart: zk-operator-0.3.0
 rules:
   - apiGroups:
     - zkensemble.dev
@@ -301,9 +301,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.2.0
+    helm.sh/chart: zk-operator-0.3.0
 rules:
   - apiGroups: [authentication.k8s.io]
     resources: [tokenreviews]
@@ -322,9 +322,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.2.0
+    helm.sh/chart: zk-operator-0.3.0
 rules:
   - nonResourceURLs: [/metrics, /]
     verbs: [get]
@@ -338,9 +338,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.2.0
+    helm.sh/chart: zk-operator-0.3.0
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
@@ -357,9 +357,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.2.0
+    helm.sh/chart: zk-operator-0.3.0
     rbac.authorization.k8s.io/aggregate-to-view: "true"
 rules:
   - apiGroups: [zkensemble.dev]
@@ -375,9 +375,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.2.0
+    helm.sh/chart: zk-operator-0.3.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -396,9 +396,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.2.0
+    helm.sh/chart: zk-operator-0.3.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -418,9 +418,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.2.0
+    helm.sh/chart: zk-operator-0.3.0
 rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
@@ -441,9 +441,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.2.0
+    helm.sh/chart: zk-operator-0.3.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -463,9 +463,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.2.0
+    helm.sh/chart: zk-operator-0.3.0
 spec:
   selector:
     app.kubernetes.io/name: zk-operator
@@ -485,9 +485,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.2.0
+    helm.sh/chart: zk-operator-0.3.0
 spec:
   replicas: 2
   strategy:
@@ -505,9 +505,9 @@ spec:
         app.kubernetes.io/name: zk-operator
         app.kubernetes.io/instance: zk-operator
         app.kubernetes.io/part-of: zkensemble
-        app.kubernetes.io/version: "0.2.0"
+        app.kubernetes.io/version: "0.3.0"
         app.kubernetes.io/managed-by: Helm
-        helm.sh/chart: zk-operator-0.2.0
+        helm.sh/chart: zk-operator-0.3.0
     spec:
       serviceAccountName: zk-operator
       securityContext:
@@ -516,7 +516,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: zk-operator
-          image: "ghcr.io/zkensemble/zk-operator:0.2.0"
+          image: "ghcr.io/zkensemble/zk-operator:0.3.0"
           imagePullPolicy: IfNotPresent
           args:
             - run
@@ -533,9 +533,9 @@ spec:
                 fieldRef:
                   fieldPath: metadata.namespace
             - name: ZK_AGENT_IMAGE
-              value: "ghcr.io/zkensemble/zk-operator:0.2.0"
+              value: "ghcr.io/zkensemble/zk-operator:0.3.0"
             - name: ZK_SERVER_IMAGE
-              value: "ghcr.io/zkensemble/zk-server:0.2.0"
+              value: "ghcr.io/zkensemble/zk-server:0.3.0"
             - name: RUST_LOG
               value: "info,zk_operator=debug"
             - name: NO_COLOR
@@ -580,9 +580,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.2.0
+    helm.sh/chart: zk-operator-0.3.0
 spec:
   namespaceSelector:
     any: true
@@ -607,9 +607,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.2.0
+    helm.sh/chart: zk-operator-0.3.0
 spec:
   # files/alerts.yaml
 ---
@@ -623,9 +623,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.2.0
+    helm.sh/chart: zk-operator-0.3.0
     release: prometheus
 spec:
   selector:

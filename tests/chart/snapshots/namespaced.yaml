@@ -9,9 +9,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.2.0
+    helm.sh/chart: zk-operator-0.3.0
 rules:
   - apiGroups:
     - zkensemble.dev
@@ -200,9 +200,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.2.0
+    helm.sh/chart: zk-operator-0.3.0
 rules:
   - apiGroups:
     - zkensemble.dev
@@ -391,9 +391,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.2.0
+    helm.sh/chart: zk-operator-0.3.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -413,9 +413,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.2.0
+    helm.sh/chart: zk-operator-0.3.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -435,9 +435,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.2.0
+    helm.sh/chart: zk-operator-0.3.0
 spec:
   replicas: 1
   strategy:
@@ -452,9 +452,9 @@ spec:
         app.kubernetes.io/name: zk-operator
         app.kubernetes.io/instance: zk-operator
         app.kubernetes.io/part-of: zkensemble
-        app.kubernetes.io/version: "0.2.0"
+        app.kubernetes.io/version: "0.3.0"
         app.kubernetes.io/managed-by: Helm
-        helm.sh/chart: zk-operator-0.2.0
+        helm.sh/chart: zk-operator-0.3.0
     spec:
       serviceAccountName: somebody
       imagePullSecrets:

@@ -1,9 +1,12 @@
 """Programs that tests/harness/setup.sh fetched, or that the machine has."""
 
+import re
 import shutil
 from pathlib import Path
 
-from .places import CACHE
+from .places import CACHE, REPO
+
+RELEASES = re.findall(r'^RELEASED_COMMITS="(.*)"', (REPO / "tests/harness/versions.env").read_text(), re.M)[0].split()
 
 
 def _find(name, folder=None):

@@ -1,4 +1,4 @@
-//! What this server adds to the packets of ZAB. `ARCHITECTURE.md` has the table.
+//! What this server adds to the packets of ZAB. `PROTOCOL.md` has the table.
 //!
 //! Each addition is an identity in the `auth_info` of a packet: the scheme is its name, and the id a decimal number. Java
 //! servers and earlier releases ignore names that they do not know. A Java learner returns all identities of a PING, so no
@@ -24,7 +24,7 @@ pub(super) const HAS_EXTENSIONS: Flag = Flag("keeper");
 pub(super) const EXTENSIONS: Figure<Extensions> = Figure::named("keeper");
 /// LEADERINFO: the leader logs each resumed session.
 pub(super) const LOGS_RESUMPTIONS: Flag = Flag("resumptions");
-/// DIFF, TRUNC and SNAP: the leader's tree did not fit a digest in its log. Release 0.2.0 also says so in a PING.
+/// DIFF, TRUNC and SNAP: the leader's tree did not fit a digest in its log. Release 4cacb51 also says so in a PING.
 pub(super) const DIVERGED: Flag = Flag("diverged");
 /// FOLLOWERINFO, DIFF, TRUNC and SNAP: the sender compares trees. The NEWLEADER of such a leader has a [`TreeReport`].
 pub(super) const COMPARES: Flag = Flag("compares");
@@ -314,6 +314,6 @@ mod tests {
             (CONFIRMED.read(&packets[2].0), TreeReport::read(&packets[6].0)),
             (Some(at), Some(REPORT))
         );
-        assert!(!SLOW.is_set(&Figure::<u64>::named("slow").add(PING, 0)), "release 0.2.0 sends 0");
+        assert!(!SLOW.is_set(&Figure::<u64>::named("slow").add(PING, 0)), "release 4cacb51 sends 0");
     }
 }

@@ -1,4 +1,4 @@
-//! The rules by which a leader compares its tree with those of its learners. "Divergence" in `ARCHITECTURE.md` has the argument.
+//! The rules by which a leader compares its tree with those of its learners. "Divergence" in `RECOVERY.md` has the argument.
 
 use std::cmp::Ordering;
 

@@ -100,7 +100,7 @@ impl Comparison {
         self.leader_compares
     }
 
-    /// A leader of release 0.2.0 may find its own mismatch only after the synchronization.
+    /// A leader of release 4cacb51 may find its own mismatch only after the synchronization.
     pub(super) fn heard(&mut self, packet: &QuorumPacket) {
         if !self.leader_compares && DIVERGED.is_set(packet) {
             self.trial = None;
