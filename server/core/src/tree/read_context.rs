@@ -7,7 +7,7 @@ use zk_jute::{ErrorCode, SessionId, Zxid};
 use super::answer::Answer;
 use crate::Shared;
 use crate::config::Rules;
-use crate::input::ConnId;
+use crate::ids::ConnId;
 
 /// The client that reads.
 #[derive(Clone, Copy, Debug)]

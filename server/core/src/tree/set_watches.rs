@@ -8,7 +8,7 @@ use zk_jute::request::{Request, Response};
 
 use super::{Answer, DataTree, ReadContext, ReadReply};
 use crate::Shared;
-use crate::input::ConnId;
+use crate::ids::ConnId;
 use crate::watch::{EventKind, WatchManager, WatchMode, WatchSet};
 
 /// The lists of the request, in their order.

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::input::ConnId;
+use crate::ids::ConnId;
 
 #[derive(Debug, Default)]
 struct Group {

@@ -38,7 +38,7 @@ use zk_jute::records::Id;
 use zk_jute::{ErrorCode, SessionId, Zxid};
 
 use crate::config::Rules;
-use crate::input::ConnId;
+use crate::ids::ConnId;
 use crate::znode::path::parent;
 use crate::znode::{AclVerdicts, SharedAcl, check_acl};
 

@@ -8,7 +8,7 @@ use zk_jute::{ErrorCode, SessionId, Zxid};
 use super::table::WatchMode;
 use super::{Events, WatchManager, WatchSet};
 use crate::config::Rules;
-use crate::input::ConnId;
+use crate::ids::ConnId;
 use crate::mutants::mutant;
 
 /// The bits of [`Watch::kinds`], from the lowest on. Members of different releases exchange them.

@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use zk_jute::SessionId;
 
 use super::WatchManager;
-use crate::input::ConnId;
+use crate::ids::ConnId;
 
 /// Paths copied under the lock at once: some ten microseconds.
 const PIECE: usize = 1024;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use foldhash::fast::FixedState;
 
 use super::paths::ByPath;
-use crate::input::ConnId;
+use crate::ids::ConnId;
 use crate::znode::path;
 
 /// How long a watch lasts and what it covers (upstream `WatcherMode`).
