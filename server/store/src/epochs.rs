@@ -28,24 +28,19 @@ impl<D: Disk> Store<D> {
     /// # Panics
     /// If the epoch goes back, or below the current epoch.
     pub fn write_accepted_epoch(&mut self, epoch: Epoch) -> Result<(), StoreError> {
-        self.ready()?;
-        assert!(
-            epoch >= self.accepted && epoch >= self.current,
-            "accepted epoch {epoch} after {} with current {}",
-            self.accepted,
-            self.current
-        );
+        self.health.ready()?;
+        let next = self.epochs.accepting(epoch);
         let current = self.layout.in_snap_dir(CURRENT_EPOCH);
         // A missing current epoch beside an accepted one would be ambiguous at the next start.
         let written = match files::exists(&self.disk, &current) {
             Ok(true) => Ok(()),
-            Ok(false) => self.write_epoch(CURRENT_EPOCH, self.current),
+            Ok(false) => self.write_epoch(CURRENT_EPOCH, self.epochs.current()),
             Err(error) => Err(error),
         };
         let written = written.and_then(|()| self.write_epoch(ACCEPTED_EPOCH, epoch));
         let written = written.and_then(|()| self.promise(|promises| promises.accepted = epoch));
         self.fail_unless_full(written)?;
-        self.accepted = epoch;
+        self.epochs = next;
         Ok(())
     }
 
@@ -57,27 +52,18 @@ impl<D: Disk> Store<D> {
     /// # Panics
     /// If the epoch goes back, or above the accepted epoch.
     pub fn write_current_epoch(&mut self, epoch: Epoch) -> Result<(), StoreError> {
-        self.ready()?;
-        self.require_current(epoch);
+        self.health.ready()?;
+        let next = self.epochs.entering(epoch);
         let written = self.promise(|promises| promises.current = epoch);
         let mut written = written.and_then(|()| self.write_epoch(CURRENT_EPOCH, epoch));
         if matches!(written, Err(StoreError::NoSpace { .. })) {
             // Otherwise the next recovery would need space for the file, and no purge runs before it.
-            let before = self.current;
+            let before = self.epochs.current();
             written = self.promise(|promises| promises.current = before).and(written);
         }
         self.fail_unless_full(written)?;
-        self.current = epoch;
+        self.epochs = next;
         Ok(())
-    }
-
-    pub(crate) fn require_current(&self, epoch: Epoch) {
-        assert!(
-            epoch >= self.current && epoch <= self.accepted,
-            "current epoch {epoch} after {} with accepted {}",
-            self.current,
-            self.accepted
-        );
     }
 
     pub(crate) fn write_epoch(&mut self, name: &str, epoch: Epoch) -> Result<(), StoreError> {

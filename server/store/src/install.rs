@@ -34,6 +34,7 @@ use crate::record::promises::Stage;
 use crate::repair::Repair;
 use crate::snapshot::reader::{NullSink, load_within};
 use crate::snapshot::writer::{Format, PendingSnapshot, SnapshotWriter, write_file};
+use crate::state::HistoryEnd;
 use crate::store::Store;
 
 impl<D: Disk> Store<D> {
@@ -86,8 +87,8 @@ impl<D: Disk> Store<D> {
         tail: &[(Zxid, Bytes)],
         current: Epoch,
     ) -> Result<(), StoreError> {
-        self.ready()?;
-        self.require_current(current);
+        self.health.ready()?;
+        let epochs = self.epochs.entering(current);
         let mut end = zxid;
         for (next, body) in tail {
             assert!(next.follows(end), "installation with a gap: {next} after {end}");
@@ -99,18 +100,16 @@ impl<D: Disk> Store<D> {
             end = *next;
         }
         assert!(
-            end.epoch() <= self.accepted,
+            end.epoch() <= self.epochs.accepted(),
             "installation up to {end} with accepted epoch {}",
-            self.accepted
+            self.epochs.accepted()
         );
-        self.generation += 1;
-        (self.tail, self.appended_tail) = (None, None);
-        self.last_durable = self.last_durable.min(end);
+        self.snapshots.history_changes();
+        self.end.require(self.end.durable().min(end));
         let installed = self.install_ready(transfer, source, zxid, tail, current);
         self.fail_on_error(installed)?;
-        self.current = current;
-        self.last_appended = end;
-        self.last_durable = end;
+        self.epochs = epochs;
+        self.end = HistoryEnd::at(end, None);
         Ok(())
     }
 
@@ -123,7 +122,7 @@ impl<D: Disk> Store<D> {
         current: Epoch,
     ) -> Result<(), StoreError> {
         self.log.roll()?;
-        self.drop_clean_marker()?;
+        self.notes.drop_clean(&self.disk, &self.layout)?;
         let end = tail.last().map_or(zxid, |(last, _)| *last);
         if !tail.is_empty() {
             let path = self.layout.install_log_tmp();
@@ -152,7 +151,7 @@ impl<D: Disk> Store<D> {
         self.promise(|promises| promises.lower_to(end))?;
         self.write_reserved(&self.layout.in_snap_dir(INSTALLING), &marker.to_string())?;
         self.complete_install(marker)?;
-        self.promise_logged(end)
+        self.record.logged(&self.layout, end)
     }
 
     /// Everything after the commit point. May be repeated after a crash at any point: until the marker goes, the
@@ -174,20 +173,19 @@ impl<D: Disk> Store<D> {
             files::rename(&self.disk, &tmp, &path)?;
         }
         self.remove_marks(&[COMMITTED, LINEAGE])?;
-        self.notes.remove(COMMITTED);
+        self.notes.removed(COMMITTED);
         self.replace_logs(log)?;
         for snapshot in files::list_snapshots(&self.disk, &self.layout)? {
             if snapshot.path != path {
-                self.verified.remove(&snapshot.path);
+                self.snapshots.give_up(&snapshot.path);
                 files::remove(&self.disk, &snapshot.path)?;
             }
         }
         files::sync_dir(&self.disk, &self.layout.snap_dir)?;
         files::remove_durably(&self.disk, &self.layout.in_snap_dir(INSTALLING))?;
-        self.rejected.clear();
-        self.verified.insert(path);
-        self.has_history = true;
-        self.drop_initialize()
+        self.snapshots.installed(path);
+        self.beginning.history_written();
+        self.beginning.drop_initialize(&self.disk, &self.layout)
     }
 
     /// Removes the logs of the old history and names the new one, in that order: as long as it has its temporary name
@@ -249,10 +247,10 @@ impl<D: Disk> Store<D> {
     /// # Errors
     /// [`StoreError::OutOfUse`].
     pub fn begin_snapshot(&self) -> Result<SnapshotWriter<D>, StoreError> {
-        self.ready()?;
+        self.health.ready()?;
         let (disk, layout) = (self.disk.clone(), self.layout.clone());
         let format = self.format(self.cfg.compression);
-        Ok(SnapshotWriter { disk, layout, generation: self.generation, format })
+        Ok(SnapshotWriter { disk, layout, generation: self.snapshots.generation(), format })
     }
 
     const fn format(&self, compression: Compression) -> Format {
@@ -265,8 +263,8 @@ impl<D: Disk> Store<D> {
     /// # Errors
     /// As [`Store::sync`].
     pub fn publish_snapshot(&mut self, snapshot: PendingSnapshot) -> Result<bool, StoreError> {
-        self.ready()?;
-        if snapshot.generation != self.generation {
+        self.health.ready()?;
+        if snapshot.generation != self.snapshots.generation() {
             // Best effort: recovery removes it as well.
             let _ = self.disk.remove(&snapshot.tmp);
             return Ok(false);
@@ -280,10 +278,9 @@ impl<D: Disk> Store<D> {
         let path = self.layout.periodic_snapshot(snapshot.zxid, snapshot.compression);
         files::rename(&self.disk, &snapshot.tmp, &path)?;
         files::sync_dir(&self.disk, &self.layout.snap_dir)?;
-        self.rejected.remove(&path);
-        self.verified.insert(path);
-        self.has_history = true;
-        self.drop_initialize()
+        self.snapshots.accept(path);
+        self.beginning.history_written();
+        self.beginning.drop_initialize(&self.disk, &self.layout)
     }
 
     /// Writes and publishes a snapshot in one go, for callers without a second thread. The first one, at

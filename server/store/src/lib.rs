@@ -34,6 +34,7 @@ mod refill;
 mod repair;
 mod scrub;
 mod snapshot;
+mod state;
 mod store;
 mod truncate;
 mod utc;

@@ -14,7 +14,7 @@ impl<D: Disk> Store<D> {
     /// # Errors
     /// As [`Store::write_accepted_epoch`].
     pub fn fence(&mut self, reason: &str) -> Result<(), StoreError> {
-        self.ready_for_marks()?;
+        self.health.ready_for_marks()?;
         let path = self.fence_path();
         self.write_mark(&path, shortened(reason))
     }
@@ -24,7 +24,7 @@ impl<D: Disk> Store<D> {
     /// # Errors
     /// As [`Store::sync`].
     pub fn unfence(&mut self) -> Result<(), StoreError> {
-        self.ready_for_marks()?;
+        self.health.ready_for_marks()?;
         let removed = files::remove_durably(&self.disk, &self.fence_path());
         self.fail_on_error(removed).map(drop)
     }
@@ -34,9 +34,9 @@ impl<D: Disk> Store<D> {
     /// # Errors
     /// As [`Store::write_accepted_epoch`].
     pub fn initialize(&mut self) -> Result<(), StoreError> {
-        self.ready()?;
+        self.health.ready()?;
         self.write_mark(&self.layout.initialize(), "")?;
-        self.initialize = true;
+        self.beginning.initialize_written();
         Ok(())
     }
 

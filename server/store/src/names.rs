@@ -220,6 +220,10 @@ pub(crate) fn parse_snapshot(name: &str) -> Option<(Zxid, Compression)> {
     Some((parse_hex(hex)?, compression))
 }
 
+pub(crate) fn snapshot_zxid(snapshot: &Path) -> Option<Zxid> {
+    Some(parse_snapshot(snapshot.file_name()?.to_str()?)?.0)
+}
+
 /// A zxid in hexadecimal without prefix, as names and markers hold it.
 pub(crate) fn parse_hex(text: &str) -> Option<Zxid> {
     let zxid = i64::from_str_radix(text, 16).ok()?;

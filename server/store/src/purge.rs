@@ -165,11 +165,11 @@ impl<D: Disk> Store<D> {
     /// # Errors
     /// [`StoreError::OutOfUse`]; [`StoreError::Io`] if the directory cannot be listed.
     pub fn begin_purge(&self, retain: usize) -> Result<PurgeCheck<D>, StoreError> {
-        self.ready()?;
+        self.health.ready()?;
         let mut candidates = Vec::new();
         for named in files::list_snapshots(&self.disk, &self.layout)? {
-            if !self.rejected.contains(&named.path) {
-                let known = self.verified.contains(&named.path);
+            if !self.snapshots.is_rejected(&named.path) {
+                let known = self.snapshots.is_verified(&named.path);
                 candidates.push((named, known));
             }
         }
@@ -179,7 +179,7 @@ impl<D: Disk> Store<D> {
             max_record: self.cfg.max_record,
             retain,
             reads: if candidates.len() > retain { retain } else { 0 },
-            generation: self.generation,
+            generation: self.snapshots.generation(),
             candidates,
         })
     }
@@ -210,12 +210,12 @@ impl<D: Disk> Store<D> {
     }
 
     fn accept_plan(&mut self, plan: PurgePlan) -> Result<Option<Vec<Unneeded>>, StoreError> {
-        self.ready()?;
-        if plan.generation != self.generation {
+        self.health.ready()?;
+        if plan.generation != self.snapshots.generation() {
             return Ok(None);
         }
         let Some(unneeded) = plan.unneeded(&self.disk, &self.layout)? else { return Ok(None) };
-        self.verified.extend(plan.kept.into_iter().map(|(named, _)| named.path));
+        plan.kept.into_iter().for_each(|(named, _)| self.snapshots.accept(named.path));
         Ok(Some(unneeded))
     }
 
@@ -236,7 +236,7 @@ impl<D: Disk> Store<D> {
     ) -> Result<Vec<PathBuf>, StoreError> {
         let mut removed = Vec::new();
         for Unneeded { path, .. } in unneeded.into_iter().take_while(|_| !enough()) {
-            self.verified.remove(&path);
+            self.snapshots.give_up(&path);
             match files::remove_durably(&self.disk, &path) {
                 Err(error @ StoreError::SyncFailed { .. }) => return self.fail_on_error(Err(error)),
                 other => other?,

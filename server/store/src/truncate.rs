@@ -16,6 +16,7 @@ use crate::log::chain::{self, Seen};
 use crate::log::reader::{LogReader, Next, Opened};
 use crate::names::Named;
 use crate::snapshot::reader::{NullSink, load_within};
+use crate::state::HistoryEnd;
 use crate::store::Store;
 
 /// The changes to make, determined before anything is changed.
@@ -38,24 +39,23 @@ impl<D: Disk> Store<D> {
     /// [`StoreError::TruncateImpossible`]: history up to exactly `zxid` cannot be built here; nothing was changed, and
     /// the leader must send a snapshot. After any other error the store must be recovered.
     pub fn truncate(&mut self, zxid: Zxid) -> Result<(), StoreError> {
-        self.ready()?;
-        self.generation += 1;
-        (self.tail, self.appended_tail) = (None, None);
+        self.health.ready()?;
+        self.snapshots.history_changes();
         let rolled = self.log.roll();
         self.fail_on_error(rolled)?;
-        self.last_durable = self.last_appended;
-        if zxid == self.last_durable {
+        self.end = HistoryEnd::at(self.end.appended(), None);
+        if zxid == self.end.durable() {
             return Ok(());
         }
         let cut = match self.plan_cut(zxid) {
             Err(error @ StoreError::TruncateImpossible { .. }) => return Err(error),
             other => self.fail_on_error(other)?,
         };
-        self.last_durable = zxid;
+        self.end.require(zxid);
         let done = self.promise(|promises| promises.lower_to(zxid)).and_then(|()| self.cut(cut));
         let done = done.and_then(|()| self.promise(|promises| promises.cut = true));
         self.fail_on_error(done)?;
-        self.last_appended = zxid;
+        self.end = HistoryEnd::at(zxid, None);
         Ok(())
     }
 
@@ -100,7 +100,7 @@ impl<D: Disk> Store<D> {
                 later.push(snapshot);
                 continue;
             }
-            if self.rejected.contains(&snapshot.path) {
+            if self.snapshots.is_rejected(&snapshot.path) {
                 continue;
             }
             match load_within(&self.disk, &snapshot.path, self.cfg.max_record, &mut NullSink) {
@@ -125,7 +125,7 @@ impl<D: Disk> Store<D> {
     }
 
     fn cut(&mut self, cut: Cut) -> Result<(), StoreError> {
-        self.drop_clean_marker()?;
+        self.notes.drop_clean(&self.disk, &self.layout)?;
         if cut.covered {
             self.cut_snapshots(&cut.snapshots)?;
             self.cut_logs(&cut)
@@ -138,7 +138,7 @@ impl<D: Disk> Store<D> {
 
     fn cut_snapshots(&mut self, snapshots: &[Named]) -> Result<(), StoreError> {
         for snapshot in snapshots {
-            self.verified.remove(&snapshot.path);
+            self.snapshots.give_up(&snapshot.path);
             files::remove_durably(&self.disk, &snapshot.path)?;
         }
         Ok(())

@@ -30,7 +30,7 @@ impl ClientConn {
 
     /// For how long the connection may leave requests in its socket.
     pub(super) fn longest_wait_ms(&self) -> u64 {
-        u64::from(self.timeout_ms.max(0).unsigned_abs()) / TURNS_PER_TIMEOUT
+        self.session.span_ms() / TURNS_PER_TIMEOUT
     }
 
     /// Finds the application of the connection. If the client `has_logged_in` just now, and that application has all its sessions,
@@ -38,20 +38,20 @@ impl ClientConn {
     pub(super) fn join_tenant(&mut self, has_logged_in: bool) {
         let tenants = &self.config.limits.tenants;
         let version = tenants.version();
-        let hosting = |path: &Arc<str>| tenants.host(&self.ids, |chroot| chroot == &**path);
+        let hosting = |path: &Arc<str>| tenants.host(self.identity.ids(), |chroot| chroot == &**path);
         let tenant = tenants
-            .of(&self.ids)
+            .of(self.identity.ids())
             .or_else(|| if let Guest::At(path) = &self.guest { hosting(path) } else { None });
         match &tenant {
             Some(_) if matches!(self.guest, Guest::At(_)) => {}
-            None if tenants.host(&self.ids, |_| true).is_some() => {
+            None if tenants.host(self.identity.ids(), |_| true).is_some() => {
                 self.guest = Guest::Listed {
                     since_login: has_logged_in || self.guest == Guest::Listed { since_login: true },
                 };
             }
             _ => self.guest = Guest::No,
         }
-        let tenant = tenant.filter(|_| self.closing().is_none() && self.refusal.is_none());
+        let tenant = tenant.filter(|_| self.ending.is_welcome());
         if tenant.is_some() || self.flow.has_limiter() {
             let limit = |tenant: &Arc<super::Tenant>| {
                 tenant.limits().watches.and_then(|most| usize::try_from(most).ok())
@@ -61,7 +61,7 @@ impl ClientConn {
                 .lock()
                 .set_tenant(self.conn, tenant.as_ref().map(|tenant| (&tenant.name, limit(tenant))));
         }
-        let arrival = if self.claimed.0 == 0 { Arrival::New } else { Arrival::Resumed };
+        let arrival = if self.session.claimed().is_none() { Arrival::New } else { Arrival::Resumed };
         let name = tenant.as_ref().map(|tenant| tenant.name.clone()).unwrap_or_default();
         if !self.flow.join_tenant((tenant, version), has_logged_in.then_some(arrival), self.output.total()) {
             self.refuse(CloseReason::TooManySessions(name.to_string()), None);
@@ -76,17 +76,18 @@ impl ClientConn {
             path.strip_prefix(chroot.as_bytes())
                 .is_some_and(|rest| rest.first().is_none_or(|next| *next == b'/'))
         };
-        if let Some(host) = self.config.limits.tenants.host(&self.ids, is_inside) {
+        if let Some(host) = self.config.limits.tenants.host(self.identity.ids(), is_inside) {
             self.guest = Guest::At(host.name.clone());
             self.join_tenant(since_login);
         }
-        self.closing().is_none() && self.refusal.is_none()
+        self.ending.is_welcome()
     }
 
     /// Begins or ends to count for [`Self::take_metered`].
     pub fn set_metered(&mut self, metered: bool) {
         if metered != self.meter.is_some() {
-            self.meter = metered.then(|| Box::new(Meter::new(self.output.total(), self.last_heard.0)));
+            self.meter =
+                metered.then(|| Box::new(Meter::new(self.output.total(), self.liveness.last_heard().0)));
         }
     }
 

@@ -3,7 +3,6 @@
 use zk_jute::OpCode;
 
 use super::ClientConn;
-use super::conn::Brief;
 use super::fifo::Step;
 use super::frame::{Peeked, announced};
 use super::requests::is_write;
@@ -26,39 +25,39 @@ impl ClientConn {
         };
         let begins = self.session().is_some() && !self.needs_time() && self.fifo.local_steps().all(is_brief);
         if begins {
-            self.brief = Brief::On;
+            self.turn.begin_brief();
         }
         begins
     }
 
     /// True if the connection has to leave brief mode before it can go on.
     pub fn needs_time(&self) -> bool {
-        self.brief == Brief::Stopped
+        self.turn.has_stopped()
             || self.closing().is_some()
-            || self.departure.is_some()
+            || self.mobility.is_departing()
             || self.read_is_away()
             || self.output_full()
     }
 
     /// Ends brief mode. Call [`Self::drive`] next.
     pub const fn end_brief(&mut self) {
-        self.brief = Brief::Off;
+        self.turn.end_brief();
     }
 
     /// True if the first packet of `input` has to wait for the end of brief mode.
     pub(super) fn stops_at(&mut self, input: &[u8]) -> bool {
-        if self.brief == Brief::On && !self.is_brief(input) {
-            self.brief = Brief::Stopped;
+        if self.turn.is_brief() && !self.is_brief(input) {
+            self.turn.stop_before_long_request();
         }
-        self.brief == Brief::Stopped
+        self.turn.has_stopped()
     }
 
     /// An incomplete packet is brief, because it causes no work yet.
     fn is_brief(&self, mut input: &[u8]) -> bool {
         let limit = self.config.request_allowance;
-        let Some(Peeked { op, .. }) = Peeked::next(&mut input, self.xids.width, limit) else {
+        let Some(Peeked { op, .. }) = Peeked::next(&mut input, self.wire.width(), limit) else {
             return input.len() < size_of::<i32>() || announced(input, limit).is_some();
         };
-        self.operation(op).is_some_and(|op| op == OpCode::Ping || is_brief_read(op) || is_write(op))
+        self.wire.operation(op).is_some_and(|op| op == OpCode::Ping || is_brief_read(op) || is_write(op))
     }
 }

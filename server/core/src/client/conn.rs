@@ -8,58 +8,31 @@ use bytes::BytesMut;
 use zk_jute::SessionId;
 use zk_jute::keeper::Xids;
 use zk_jute::records::Id;
-use zk_jute::request::ConnectRequest;
 
-use super::chroots::Chroots;
-use super::departure::{Departure, Mobility};
+use super::departure::Mobility;
+use super::ending::Ending;
 use super::fifo::Fifo;
 use super::flow::{FlowControl, Reading};
 use super::frame::{announced, take_frame};
-use super::long_work::LongWork;
-use super::long_work::NextRead;
+use super::identity::Identity;
+use super::liveness::Liveness;
+use super::long_work::{LongWork, NextRead};
 use super::meter::Meter;
 use super::output::Output;
 use super::pace::Pace;
+use super::session::Session;
 use super::stats::{ConnStats, Latencies, Tally};
+use super::turn::Turn;
 use super::unwritten::Unwritten;
-use super::xids::OpenXids;
+use super::wire::Wire;
 use super::{ClientConfig, CloseReason, ConnInfo, Inbox};
 use crate::Shared;
 use crate::input::{ClientCommand, ConnId};
-use crate::pipeline::auth::ip_id;
 use crate::sasl::SaslServer;
 use crate::time::{Instant, Now};
 
-/// While a client waits for the server, its session is renewed this many times a timeout.
-const KEEP_ALIVES_PER_TIMEOUT: u64 = 4;
-
 /// The longest packet of a client that lacks a required login. A Kerberos ticket of Active Directory has up to 48 kB.
 const LOGIN_MAX: usize = 64 << 10;
-/// The work of one turn, in visited nodes: about a millisecond.
-const TURN_WORK: usize = 4096;
-
-/// Where a connection stands.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Phase {
-    /// Nothing but the connect request is accepted.
-    Handshake,
-    /// The core is asked for the session. `read_only` is the byte that old clients do not send, `asked` when a new session
-    /// was wanted.
-    Connecting {
-        read_only: Option<bool>,
-        asked: Option<Instant>,
-    },
-    Established,
-}
-
-/// See [`ClientConn::begin_brief`].
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Brief {
-    Off,
-    On,
-    /// The next request in the input may take long.
-    Stopped,
-}
 
 /// Requests of one connection that are not answered, and their bytes.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
@@ -80,27 +53,20 @@ pub struct ClientConn {
     pub(super) config: Arc<ClientConfig>,
     pub(super) shared: Arc<Shared>,
     pub(super) inbox: Arc<Inbox>,
-    pub(super) phase: Phase,
-    pub(super) brief: Brief,
+    pub(super) session: Session,
+    pub(super) liveness: Liveness,
+    pub(super) mobility: Mobility,
+    pub(super) ending: Ending,
+    pub(super) wire: Wire,
+    pub(super) turn: Turn,
     pub(super) flow: FlowControl,
-    /// A handshake that waits for the lease.
-    pub(super) connect_request: Option<Box<ConnectRequest>>,
-    /// 0 before the session is known.
-    pub(super) session: SessionId,
-    pub(super) timeout_ms: i32,
-    /// The address first, then what `auth` packets proved.
-    pub(super) ids: Arc<[Id]>,
-    /// The chroots whose passwords are among `ids`, if the rules take those as logins.
-    pub(super) chroot_logins: Vec<String>,
-    pub(super) chroots: Chroots,
+    pub(super) identity: Identity,
     pub(super) guest: super::limits::Guest,
     /// The client may log in with this.
     pub(super) sasl: Option<SaslServer>,
     pub(super) fifo: Fifo,
     pub(super) next_read: NextRead,
     pub(super) long_work: Option<Box<LongWork>>,
-    /// Of [`TURN_WORK`].
-    pub(super) turn_left: usize,
     pub(super) waker: Waker,
     pace: Pace,
     /// The bytes that the last turn has left in the input.
@@ -108,28 +74,7 @@ pub struct ClientConn {
     pub(super) output: Output,
     pub(super) unwritten: Unwritten,
     pub(super) commands: Vec<ClientCommand>,
-    /// The last request is in: failed authentication, `closeSession`, an unknown request.
-    pub(super) input_ended: bool,
-    closing: Option<CloseReason>,
-    /// The server had no leader when the session began, and serves only reads.
-    pub(super) read_only: bool,
-    pub(super) mobility: Mobility,
-    pub(super) departure: Option<Box<Departure>>,
-    /// Set once the server has refused the client.
-    pub(super) refusal: Option<Box<CloseReason>>,
-    /// The client has been told of the extensions of ClickHouse Keeper.
-    pub(super) speaks_keeper: bool,
-    pub(super) xids: OpenXids,
-    /// The core was told of this connection and must be told of its end.
-    pub(super) core_knows: bool,
-    /// Highest zxid in a reply so far. A reply never shows less: a client that reconnects asks for what came after the last
-    /// one it saw.
-    pub(super) last_zxid: i64,
-    pub(super) last_touch: Instant,
-    pub(super) last_heard: Instant,
     pub(super) stats: ConnStats,
-    /// The session that the client asked to resume, or 0.
-    pub(super) claimed: SessionId,
     pub(super) meter: Option<Box<Meter>>,
 }
 
@@ -151,38 +96,23 @@ impl ClientConn {
             inbox: Arc::new(Inbox::on(&shared.backlog)),
             config,
             shared,
-            phase: Phase::Handshake,
-            brief: Brief::Off,
-            connect_request: None,
-            session: SessionId(0),
-            timeout_ms: 0,
-            ids: Arc::from([ip_id(peer_ip)]),
-            chroot_logins: Vec::new(),
-            chroots: Chroots::default(),
+            session: Session::default(),
+            liveness: Liveness::since(now.mono),
+            mobility: Mobility::default(),
+            ending: Ending::default(),
+            wire: Wire::default(),
+            turn: Turn::default(),
+            identity: Identity::of(peer_ip),
             guest: super::limits::Guest::No,
             sasl: None,
             fifo: Fifo::default(),
             next_read: NextRead::Unseen,
             long_work: None,
-            turn_left: TURN_WORK,
             waker: Waker::noop().clone(),
             pace: Pace::default(),
             input_left: 0,
             commands: Vec::new(),
-            input_ended: false,
-            closing: None,
-            read_only: false,
-            mobility: Mobility::Fixed,
-            departure: None,
-            refusal: None,
-            speaks_keeper: false,
-            xids: OpenXids::default(),
-            core_knows: false,
-            last_zxid: 0,
-            last_touch: now.mono,
-            last_heard: now.mono,
             stats: ConnStats::new(now),
-            claimed: SessionId(0),
             meter: None,
         }
     }
@@ -199,12 +129,12 @@ impl ClientConn {
 
     /// True if the last turn has used up its work. [`Self::drive`] has to be called again, after other connections.
     pub const fn has_more(&self) -> bool {
-        self.turn_left == 0
+        self.turn.is_used_up()
     }
 
     /// One turn: handles messages and `input` as far as the limits allow. The rest stays in `input`.
     pub fn drive(&mut self, now: Now, input: &mut BytesMut) {
-        self.turn_left = TURN_WORK;
+        self.turn.begin();
         self.pace.moved(input.len().saturating_sub(self.input_left));
         self.output.begin_round(self.config.output_max);
         self.check_dialect();
@@ -228,25 +158,25 @@ impl ClientConn {
                 continue;
             }
             let uncounted =
-                if self.phase == Phase::Handshake { Xids::of_handshake(input).uncounted() } else { 0 };
+                if self.session.is_established() { 0 } else { Xids::of_handshake(input).uncounted() };
             match take_frame(input, self.packet_max(), uncounted) {
                 Ok(None) => break,
                 Ok(Some(frame)) => {
                     self.packet_received(now);
-                    match self.phase {
-                        Phase::Handshake => self.on_connect_request(now, frame),
-                        Phase::Established => self.on_request(now, frame),
-                        Phase::Connecting { .. } => unreachable!("no input is wanted while connecting"),
+                    if self.session.is_established() {
+                        self.on_request(now, frame);
+                    } else {
+                        self.on_connect_request(now, frame);
                     }
                 }
-                Err(CloseReason::BadLength { len, limit }) if self.speaks_keeper => {
+                Err(CloseReason::BadLength { len, limit }) if self.wire.speaks_keeper() => {
                     self.close(CloseReason::BeyondMaxRequestSize { len, limit });
                 }
                 Err(reason) => self.close(reason),
             }
         }
         self.look_ahead(now, input, before - input.len());
-        if self.brief == Brief::Off {
+        if !self.turn.is_brief() {
             self.depart(now);
         }
         self.input_left = input.len();
@@ -271,7 +201,7 @@ impl ClientConn {
     pub(super) fn packet_received(&mut self, now: Now) {
         self.flow.received(&self.fifo);
         self.stats.received();
-        self.last_heard = now.mono;
+        self.liveness.hear(now.mono);
     }
 
     /// False if the next request has to wait.
@@ -283,7 +213,7 @@ impl ClientConn {
         }
         let Some((len, arrived)) = announced(input, self.packet_max()) else { return true };
         // A client without a session or without its login must not take the memory of the others.
-        if self.phase == Phase::Handshake && len > self.config.request_allowance {
+        if !self.session.is_established() && len > self.config.request_allowance {
             self.close(CloseReason::LongConnectRequest(len));
             return false;
         }
@@ -301,8 +231,8 @@ impl ClientConn {
     fn look_ahead(&mut self, now: Now, input: &mut BytesMut, taken: usize) {
         let looks = self.flow.reading(&self.fifo) == Reading::Pings && self.has_room_for_request();
         let most = if looks { self.config.outstanding_max - self.fifo.len() } else { 0 };
-        for ping in self.flow.look_ahead(now.mono, (input, taken), 8 + self.xids.width.extra(), most) {
-            if self.closing.is_none() {
+        for ping in self.flow.look_ahead(now.mono, (input, taken), 8 + self.wire.width().extra(), most) {
+            if self.closing().is_none() {
                 self.packet_received(now);
                 self.on_request(now, ping);
                 self.advance(now);
@@ -339,10 +269,8 @@ impl ClientConn {
     }
 
     fn has_room_for_request(&self) -> bool {
-        self.closing.is_none()
-            && !self.input_ended
-            && !matches!(self.phase, Phase::Connecting { .. })
-            && self.connect_request.is_none()
+        self.ending.takes_requests()
+            && self.session.takes_packets()
             && self.fifo.len() < self.config.outstanding_max
             && self.fifo.bytes_behind_first() < self.config.outstanding_bytes_max
             && !self.output_full()
@@ -369,16 +297,16 @@ impl ClientConn {
 
     /// Why the connection must be closed, once it must.
     pub const fn closing(&self) -> Option<&CloseReason> {
-        self.closing.as_ref()
+        self.ending.closing()
     }
 
     /// Ends the connection: nothing is read, carried out or taken from the inbox any more. Its watches go at once, or
     /// as long work. The session lives on unless it was closed.
     pub fn close(&mut self, reason: CloseReason) {
-        if self.closing.is_some() {
+        if self.closing().is_some() {
             return;
         }
-        self.closing = Some(reason);
+        self.ending.close(reason);
         self.inbox.close();
         self.fifo.clear();
         self.unwritten.clear();
@@ -388,7 +316,7 @@ impl ClientConn {
         if !self.shared.watches.lock().remove_some(self.conn) {
             self.hand_over(Weak::new());
         }
-        if self.core_knows {
+        if self.session.core_knows() {
             self.commands.push(ClientCommand::Disconnected);
         }
     }
@@ -397,15 +325,15 @@ impl ClientConn {
     /// because its buffers were full. Output that the socket takes at once says nothing about the client.
     pub fn on_progress(&mut self, now: Now) {
         // Without a session only a whole packet counts, or a byte now and then would hold a place for ever.
-        if self.phase == Phase::Established && self.closing.is_none() {
-            self.last_heard = now.mono;
+        if self.session.is_established() && self.closing().is_none() {
+            self.liveness.hear(now.mono);
             self.flow.bytes_came(now.mono);
             self.touch(now);
         }
     }
 
     fn heard(&self) -> Instant {
-        self.flow.heard_ahead().unwrap_or(self.last_heard)
+        self.flow.heard_ahead().unwrap_or(self.liveness.last_heard())
     }
 
     /// When [`Self::on_tick`] is wanted: a connection that is silent for a session timeout is dead, and one without a
@@ -413,39 +341,37 @@ impl ClientConn {
     pub fn next_deadline(&self) -> Option<Instant> {
         let silent = self.heard().plus_ms(self.silence_limit_ms());
         let deadline = if self.client_waits() { silent.min(self.keep_alive_at()) } else { silent };
-        let flow = self.flow.next_deadline(self.fifo.next_needs_lease() || self.connect_request.is_some());
+        let flow = self.flow.next_deadline(self.fifo.next_needs_lease() || self.session.waits_for_lease());
         let others = [self.pace.deadline(), self.lease_deadline(), flow, self.departure_deadline()];
-        self.closing.is_none().then(|| others.into_iter().flatten().fold(deadline, Instant::min))
+        self.closing().is_none().then(|| others.into_iter().flatten().fold(deadline, Instant::min))
     }
 
     /// True while the client waits for this server. Nothing may be read from it then, so its silence says nothing.
     fn client_waits(&self) -> bool {
         let waits = || !self.fifo.is_empty() || self.flow.renews_session(&self.fifo);
-        self.phase == Phase::Established && !self.output_full() && waits()
+        self.session.is_established() && !self.output_full() && waits()
     }
 
-    /// When the session of a waiting client has to be renewed next.
     fn keep_alive_at(&self) -> Instant {
-        self.last_touch.plus_ms(self.silence_limit_ms() / KEEP_ALIVES_PER_TIMEOUT)
+        self.liveness.keep_alive_at(self.session.span_ms())
     }
 
     /// Closes the connection if it has been silent for too long. Call [`Self::drive`] next.
     pub fn on_tick(&mut self, now: Now) {
         if self.client_waits() && now.mono >= self.keep_alive_at() {
-            self.last_heard = now.mono;
+            self.liveness.hear(now.mono);
             self.touch(now);
         }
         if let Some(is_slow) = self.pace.look(now.mono) {
             self.leave_if_hoarding(now, is_slow);
         }
         let patience = self.silence_limit_ms();
-        if self.closing.is_some() || now.mono < self.heard().plus_ms(patience) {
+        if self.closing().is_some() || now.mono < self.heard().plus_ms(patience) {
             return;
         }
-        self.close(match self.phase {
-            Phase::Handshake => CloseReason::HandshakeTimeout(patience),
-            Phase::Connecting { .. } | Phase::Established => CloseReason::Idle(patience),
-        });
+        let reason =
+            if self.session.core_knows() { CloseReason::Idle } else { CloseReason::HandshakeTimeout };
+        self.close(reason(patience));
     }
 
     /// Closes the connection of a slow client if it holds memory that others need.
@@ -462,17 +388,24 @@ impl ClientConn {
 
     /// The state of the connection, for four-letter words and the admin server.
     pub fn info(&self) -> ConnInfo {
-        self.stats.info(self.conn, self.peer_ip, self.session, self.timeout_ms, self.fifo.len(), self.heard())
+        self.stats.info(
+            self.conn,
+            self.peer_ip,
+            self.session.id(),
+            self.session.timeout_ms(),
+            self.fifo.len(),
+            self.heard(),
+        )
     }
 
     /// The identities that the client has proven. Each change makes a new list.
     pub const fn ids(&self) -> &Arc<[Id]> {
-        &self.ids
+        self.identity.ids()
     }
 
     /// The session that the connection has, or that it asked to resume.
     pub fn claimed_session(&self) -> Option<SessionId> {
-        self.session().or(Some(self.claimed)).filter(|session| session.0 != 0)
+        self.session().or(self.session.claimed()).filter(|session| session.0 != 0)
     }
 
     /// Resets the counters that clients see (`crst`).
@@ -503,7 +436,7 @@ impl ClientConn {
     /// True while the connect request waits. If the client leaves meanwhile, the owner of the socket must notice that:
     /// the resumption would take the session from the client's next connection.
     pub const fn handshake_waits(&self) -> bool {
-        self.connect_request.is_some()
+        self.session.waits_for_lease()
     }
 
     /// This connection's number.
@@ -513,7 +446,7 @@ impl ClientConn {
 
     /// The session, once it is established.
     pub fn session(&self) -> Option<SessionId> {
-        (self.phase == Phase::Established).then_some(self.session)
+        self.session.is_established().then_some(self.session.id())
     }
 
     /// True while [`Self::output`] holds so much that [`Self::drive`] goes no further: it has to be called again once some
@@ -523,9 +456,6 @@ impl ClientConn {
     }
 
     fn silence_limit_ms(&self) -> u64 {
-        match self.phase {
-            Phase::Handshake => self.config.sessionless_timeout_ms,
-            Phase::Connecting { .. } | Phase::Established => u64::from(self.timeout_ms.max(0).unsigned_abs()),
-        }
+        if self.session.core_knows() { self.session.span_ms() } else { self.config.sessionless_timeout_ms }
     }
 }

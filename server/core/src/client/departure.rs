@@ -1,4 +1,4 @@
-//! The state of a connection whose session a proxy can move.
+//! Whether a proxy can move the session of a connection, and how far its departure is.
 
 use bytes::Bytes;
 use zk_jute::Zxid;
@@ -6,30 +6,89 @@ use zk_jute::Zxid;
 use super::CloseReason;
 use crate::time::Instant;
 
-/// Whether the session can move to another member.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Mobility {
-    Fixed,
-    /// The client is a proxy. The number is [`crate::Shared::interruptions`] at the handshake.
-    Movable(u64),
+#[derive(Debug)]
+enum Stage {
+    /// Until then it waits for the answers to its writes.
+    Waiting(Instant),
+    /// The member answers no more.
+    Unserved,
+    /// The watches at a zxid. The events up to there precede the farewell.
+    Listed(Zxid, Bytes),
 }
 
 /// The connection of a proxy on its way to its farewell. It takes no more requests, and sends none to the core.
 #[derive(Debug)]
-pub(super) struct Departure {
+struct Departure {
     /// For the log, if there is no farewell.
-    pub reason: CloseReason,
-    /// Until then it waits for the answers to its writes. `None` if the member answers no more.
-    pub until: Option<Instant>,
+    reason: CloseReason,
+    stage: Stage,
     /// The core has said that no open write of this connection will happen.
-    pub is_released: bool,
-    /// The watches at a zxid. The events up to there precede the farewell.
-    pub listed: Option<(Zxid, Bytes)>,
+    is_released: bool,
 }
 
-impl Departure {
+#[derive(Debug, Default)]
+pub(super) struct Mobility {
+    /// [`crate::Shared::interruptions`] at the handshake. `None` unless the client is a proxy.
+    since: Option<u64>,
+    departure: Option<Box<Departure>>,
+}
+
+impl Mobility {
+    pub(super) const fn of_proxy(interruptions: u64) -> Self {
+        Self { since: Some(interruptions), departure: None }
+    }
+
+    pub(super) const fn is_movable(&self) -> bool {
+        self.since.is_some()
+    }
+
+    /// True if the watches cannot have missed an event since the handshake.
+    pub(super) fn is_uninterrupted(&self, interruptions: u64) -> bool {
+        self.since == Some(interruptions)
+    }
+
+    /// Begins the departure, unless it has begun.
+    pub(super) fn depart(&mut self, reason: CloseReason, until: Instant) {
+        let stage = Stage::Waiting(until);
+        self.departure.get_or_insert_with(|| Box::new(Departure { reason, stage, is_released: false }));
+    }
+
+    pub(super) fn end_wait(&mut self) {
+        if let Some(Departure { stage: stage @ Stage::Waiting(_), .. }) = self.departure.as_deref_mut() {
+            *stage = Stage::Unserved;
+        }
+    }
+
+    pub(super) fn release(&mut self) {
+        self.departure.iter_mut().for_each(|departure| departure.is_released = true);
+    }
+
+    /// Keeps the watches for the farewell. Without them there is none: the departure ends, and this returns its reason.
+    pub(super) fn pack(&mut self, watches: Option<(Zxid, Bytes)>) -> Option<CloseReason> {
+        let Some((zxid, watches)) = watches else { return Some(self.departure.take()?.reason) };
+        self.departure.as_mut()?.stage = Stage::Listed(zxid, watches);
+        None
+    }
+
+    pub(super) const fn is_departing(&self) -> bool {
+        self.departure.is_some()
+    }
+
+    pub(super) fn waits_until(&self) -> Option<Instant> {
+        if let Stage::Waiting(until) = self.departure.as_ref()?.stage { Some(until) } else { None }
+    }
+
     /// True if the connection answers no more reads. The proxy repeats them.
-    pub(super) const fn is_final(&self) -> bool {
-        self.until.is_none()
+    pub(super) fn is_final(&self) -> bool {
+        self.is_departing() && self.waits_until().is_none()
+    }
+
+    pub(super) fn is_released(&self) -> bool {
+        self.departure.as_ref().is_some_and(|departure| departure.is_released)
+    }
+
+    pub(super) fn listed(&self) -> Option<(Zxid, &Bytes)> {
+        let Stage::Listed(zxid, watches) = &self.departure.as_ref()?.stage else { return None };
+        Some((*zxid, watches))
     }
 }

@@ -1,9 +1,9 @@
 //! The nodes below `/keeper`, and the dialect of a connection that has read them.
 
 use bytes::Bytes;
+use zk_jute::keeper;
 use zk_jute::records::Stat;
 use zk_jute::request::{Request, Response};
-use zk_jute::{OpCode, keeper};
 
 use super::fifo::Read;
 use super::frame::decode;
@@ -44,25 +44,15 @@ fn is_shadowed(shared: &Shared) -> bool {
 }
 
 impl ClientConn {
-    /// The operation that the client means. `None` if its dialect has none with this code.
-    pub(super) fn operation(&self, raw: i32) -> Option<OpCode> {
-        match OpCode::from_i32(raw)? {
-            OpCode::KeeperMulti | OpCode::KeeperMultiRead => None,
-            OpCode::Multi if self.speaks_keeper => Some(OpCode::KeeperMulti),
-            OpCode::MultiRead if self.speaks_keeper => Some(OpCode::KeeperMultiRead),
-            op => (self.speaks_keeper || !op.is_keepers()).then_some(op),
-        }
-    }
-
     /// The length of the longest packet that the client may send.
     pub(super) fn packet_max(&self) -> usize {
         let max_buffer = self.config.rules.max_buffer;
-        if self.speaks_keeper { max_buffer.max(self.config.keeper_read_max) } else { max_buffer }
+        if self.wire.speaks_keeper() { max_buffer.max(self.config.keeper_read_max) } else { max_buffer }
     }
 
     /// A client reads the flags once, so it has to connect again to learn that they are gone.
     pub(super) fn check_dialect(&mut self) {
-        if self.speaks_keeper && self.shared.extensions() == Extensions::Absent {
+        if self.wire.speaks_keeper() && self.shared.extensions() == Extensions::Absent {
             self.close(CloseReason::LeaderLacksExtensions);
         }
     }
@@ -89,7 +79,9 @@ impl ClientConn {
             }
             _ => return None,
         };
-        self.speaks_keeper |= [keeper::FEATURE_FLAGS, keeper::API_VERSION].contains(&&**path);
+        if [keeper::FEATURE_FLAGS, keeper::API_VERSION].contains(&&**path) {
+            self.wire.switch_to_keeper();
+        }
         let stat = Stat { data_length: data.len() as i32, ..Stat::default() };
         Some(Response::Data(Some(data), stat))
     }

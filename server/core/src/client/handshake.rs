@@ -7,8 +7,10 @@ use zk_jute::proxy::{MARK, MOVE_MARK};
 use zk_jute::request::{ConnectRequest, ConnectResponse};
 use zk_jute::{OpCode, Reader, SessionId, Zxid};
 
-use super::conn::Phase;
 use super::departure::Mobility;
+use super::liveness::Liveness;
+use super::session::Connecting;
+use super::wire::Wire;
 use super::{ClientConn, CloseReason};
 use crate::input::ClientCommand;
 use crate::shared::Service;
@@ -30,17 +32,18 @@ impl ClientConn {
                 self.close(CloseReason::WideXids);
             }
             Ok(request) => {
-                (self.xids.width, self.claimed) = (request.xids(), SessionId(request.session_id));
+                self.wire = Wire::of(request.xids());
                 let mark = reader.rest();
                 if mark == MARK[..] || mark == MOVE_MARK[..] {
-                    self.mobility = Mobility::Movable(self.shared.interruptions());
+                    self.mobility = Mobility::of_proxy(self.shared.interruptions());
                 }
-                self.timeout_ms = self.config.negotiate(request.timeout_ms);
-                if mark == MOVE_MARK[..] && self.timeout_ms != request.timeout_ms {
-                    self.respond(self.timeout_ms, SessionId(0), NO_PASSWORD, request.read_only);
+                let timeout_ms = self.config.negotiate(request.timeout_ms);
+                self.session.requested(&request, timeout_ms);
+                if mark == MOVE_MARK[..] && timeout_ms != request.timeout_ms {
+                    self.respond(timeout_ms, SessionId(0), NO_PASSWORD, request.read_only);
                     return self.close(CloseReason::OtherTimeout(SessionId(request.session_id)));
                 }
-                self.connect_request = Some(Box::new(request));
+                self.session.wait_for_lease(request);
                 self.check_lease(now);
                 self.connect_if_due(now);
             }
@@ -51,9 +54,11 @@ impl ClientConn {
 
     /// Carries out the connect request, unless it has to wait.
     pub(super) fn connect_if_due(&mut self, now: Now) {
-        let due = self.closing().is_none()
+        let due = self.session.waits_for_lease()
+            && self.closing().is_none()
             && (!self.flow.lacks_lease() || self.shared.service() == Service::Nothing);
-        if let Some(request) = self.connect_request.take_if(|_| due)
+        if due
+            && let Some(request) = self.session.end_wait()
             && let Err(reason) = self.connect(now, &request)
         {
             self.close(reason);
@@ -62,14 +67,14 @@ impl ClientConn {
 
     /// Checks in upstream's order, then asks the core for the session.
     fn connect(&mut self, now: Now, request: &ConnectRequest) -> Result<(), CloseReason> {
-        self.read_only = match self.shared.service() {
+        match self.shared.service() {
             Service::Nothing => return Err(CloseReason::NotServing),
-            Service::ReadOnly => true,
-            Service::Everything | Service::Holding => false,
-        };
+            Service::ReadOnly => self.session.restrict_to_reads(),
+            Service::Everything | Service::Holding => {}
+        }
         self.take_tokens(now, request.session_id != 0)?;
         self.stats.connect_requested(request.session_id != 0);
-        if self.read_only && request.read_only != Some(true) {
+        if self.session.is_read_only() && request.read_only != Some(true) {
             return Err(CloseReason::NotReadOnlyClient);
         }
         let (seen, ours) = (Zxid(request.last_zxid_seen), self.shared.tree.read().last_processed());
@@ -78,24 +83,22 @@ impl ClientConn {
             // to a server that is as far.
             return Err(CloseReason::ZxidAhead { seen, ours });
         }
-        let session = SessionId(request.session_id);
-        let asked = (session.0 == 0).then_some(now.mono);
-        self.phase = Phase::Connecting { read_only: request.read_only, asked };
-        self.last_touch = now.mono;
-        if session.0 == 0 {
-            self.core_knows = true;
-            self.commands.push(ClientCommand::CreateSession { timeout_ms: self.timeout_ms });
-        } else if self.config.passwords.accept(session, &request.password) {
-            self.session = session;
-            self.core_knows = true;
-            self.commands.push(ClientCommand::Reattach { session, timeout_ms: self.timeout_ms });
-        } else {
-            self.say_expired(request.read_only);
-            return Err(CloseReason::WrongPassword(session));
-        }
-        if self.mobility != Mobility::Fixed && !self.read_only {
+        let timeout_ms = self.session.timeout_ms();
+        let command = match self.session.claimed() {
+            None => ClientCommand::CreateSession { timeout_ms },
+            Some(session) if self.config.passwords.accept(session, &request.password) => {
+                ClientCommand::Reattach { session, timeout_ms }
+            }
+            Some(session) => {
+                self.say_expired(request.read_only);
+                return Err(CloseReason::WrongPassword(session));
+            }
+        };
+        self.session.ask_core(request.read_only, now.mono);
+        self.commands.push(command);
+        if self.mobility.is_movable() && !self.session.is_read_only() {
             // The handshake may have waited while the member got another tree.
-            self.mobility = Mobility::Movable(self.shared.interruptions());
+            self.mobility = Mobility::of_proxy(self.shared.interruptions());
             self.commands.push(ClientCommand::Movable);
         }
         Ok(())
@@ -119,13 +122,10 @@ impl ClientConn {
     }
 
     pub(super) fn on_established(&mut self, now: Now, session: SessionId, timeout_ms: i32) {
-        let Phase::Connecting { read_only, asked } = self.phase else {
+        let Some(Connecting { read_only, asked }) = self.session.establish(session, timeout_ms) else {
             return self.close(CloseReason::Internal(format!("session {session} established twice")));
         };
-        self.session = session;
-        self.timeout_ms = timeout_ms;
-        self.phase = Phase::Established;
-        (self.last_touch, self.last_heard) = (now.mono, now.mono);
+        self.liveness = Liveness::since(now.mono);
         // A new session is a transaction, answered as such; one that is resumed is not (upstream `revalidateSession`).
         if let Some(asked) = asked {
             let zxid = self.shared.tree.read().last_processed();
@@ -137,10 +137,10 @@ impl ClientConn {
     }
 
     pub(super) fn on_session_invalid(&mut self) {
-        if let Phase::Connecting { read_only, .. } = self.phase {
+        if let Some(Connecting { read_only, .. }) = self.session.connecting() {
             self.say_expired(read_only);
         }
-        self.close(CloseReason::SessionInvalid(self.session));
+        self.close(CloseReason::SessionInvalid(self.session.id()));
     }
 
     /// Answers with zeros, which tell the client that its session has expired.
@@ -150,19 +150,19 @@ impl ClientConn {
 
     fn respond(&mut self, timeout_ms: i32, session: SessionId, password: Bytes, read_only: Option<bool>) {
         let response = ConnectResponse {
-            protocol_version: self.xids.width.version(),
+            protocol_version: self.wire.width().version(),
             timeout_ms,
             session_id: session.0,
             password,
             // A client that did not send the byte does not expect it either (ZOOKEEPER-4814).
-            read_only: read_only.map(|_| self.read_only),
+            read_only: read_only.map(|_| self.session.is_read_only()),
         };
-        if self.read_only {
-            self.mobility = Mobility::Fixed;
+        if self.session.is_read_only() {
+            self.mobility = Mobility::default();
         }
         self.output.put_frame(0, |w| {
             response.encode(w);
-            w.raw(if self.mobility == Mobility::Fixed { &[] } else { &MARK });
+            w.raw(if self.mobility.is_movable() { &MARK } else { &[] });
         });
         self.stats.sent();
     }

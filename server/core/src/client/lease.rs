@@ -4,7 +4,6 @@
 //! wait briefly for a renewal. Then the connection closes, and the client has time to resume its session elsewhere.
 //! While the member holds its connections between two leaders, requests wait too.
 
-use super::conn::Phase;
 use super::{ClientConn, CloseReason};
 use crate::mutants::mutant;
 use crate::shared::Service;
@@ -14,7 +13,7 @@ impl ClientConn {
     /// Begins or ends the wait, or closes the connection.
     pub(super) fn check_lease(&mut self, now: Now) {
         let service = self.shared.service();
-        if service == Service::Nothing && (self.flow.lacks_lease() || self.departure.is_some()) {
+        if service == Service::Nothing && (self.flow.lacks_lease() || self.mobility.is_departing()) {
             return self.end_service(now);
         }
         let Some(timing) = self.config.timing else { return };
@@ -24,7 +23,7 @@ impl ClientConn {
         if !has_ended && !is_held {
             return self.flow.lease_renewed();
         }
-        if is_held && self.connect_request.is_some() && self.shared.is_hold_long() {
+        if is_held && self.session.waits_for_lease() && self.shared.is_hold_long() {
             return self.close(CloseReason::NotServing);
         }
         self.flow.wait_for_lease(now.mono, has_ended, timing);
@@ -35,19 +34,16 @@ impl ClientConn {
 
     /// When [`Self::check_lease`] is wanted.
     pub(super) fn lease_deadline(&self) -> Option<Instant> {
-        let timing = self
-            .config
-            .timing
-            .filter(|_| !self.departure.as_ref().is_some_and(|departure| departure.is_final()))?;
+        let timing = self.config.timing.filter(|_| !self.mobility.is_final())?;
         self.flow.renewal_end(timing).or_else(|| self.lease_end())
     }
 
     /// `None` if the connection needs no lease. In a hold, a handshake needs none: its client relies on nothing yet.
     pub(super) fn lease_end(&self) -> Option<Instant> {
-        let timeout_ms = u64::try_from(self.timeout_ms).ok().filter(|ms| *ms > 0)?;
+        let timeout_ms = Some(self.session.span_ms()).filter(|ms| *ms > 0)?;
         let needed = match self.shared.service() {
             Service::ReadOnly => false,
-            Service::Holding => self.phase == Phase::Established,
+            Service::Holding => self.session.is_established(),
             Service::Nothing | Service::Everything => true,
         };
         let timing = self.config.timing.filter(|_| needed && !mutant!("answers_without_lease"))?;

@@ -6,13 +6,12 @@ use zk_jute::records::Id;
 use zk_jute::request::Request;
 use zk_jute::{ErrorCode, OpCode, Writer, Zxid};
 
-use super::chroots::Chroots;
 use super::fifo::{Ready, Received};
 use super::frame::decode;
 use super::requests::ready;
 use super::{ClientConn, CloseReason};
 use crate::input::ClientCommand;
-use crate::pipeline::auth::{CHROOT_SCHEME, Refusal, sasl_ids, suffices};
+use crate::pipeline::auth::{CHROOT_SCHEME, Refusal, sasl_ids};
 use crate::sasl::{Answer, SaslServer};
 use crate::shared::Service;
 
@@ -32,14 +31,13 @@ impl ClientConn {
         self.add_ids(ids)
     }
 
-    /// True if the client has a login that the rules require.
     pub(super) fn is_admitted(&self) -> bool {
-        !self.chroot_logins.is_empty() || suffices(&self.ids, &self.config.rules)
+        self.identity.is_admitted(&self.config.rules)
     }
 
     /// Any client can claim a `digest` identity, so only one that a record has counts. Call it after a login or a change of the records.
     pub(super) fn check_chroot_login(&mut self) {
-        if !self.accepts_chroot_logins() || self.digests().next().is_none() {
+        if !self.accepts_chroot_logins() || self.identity.digests().next().is_none() {
             return;
         }
         let tree = self.shared.tree.read().clone();
@@ -47,27 +45,19 @@ impl ClientConn {
         if self.shared.service() == Service::Nothing || tree.last_processed() == Zxid::ZERO {
             return;
         }
-        let paths = self.digests().flat_map(|id| (self.config.chroots_of)(&tree, id)).collect();
-        let (was_admitted, before) = (self.is_admitted(), std::mem::replace(&mut self.chroot_logins, paths));
-        let has_lost_one = before.iter().any(|path| !self.chroot_logins.contains(path));
-        // A confined client may have watches in the chroot that it has lost.
-        if has_lost_one && (!self.is_admitted() || self.chroots.0.is_some()) {
+        let paths = self.identity.digests().flat_map(|id| (self.config.chroots_of)(&tree, id)).collect();
+        let was_admitted = self.is_admitted();
+        if !self.identity.enter_chroots(paths, &self.config.rules) {
             return self.refuse(self.missing_login(), None);
         }
-        let is_super = self.ids.iter().any(|id| &*id.scheme == "super");
-        let is_confined = self.config.rules.enforce_chroots && !self.chroot_logins.is_empty() && !is_super;
-        self.chroots = Chroots(is_confined.then(|| self.chroot_logins[..].into()));
         if !was_admitted {
             self.confirm_resumption();
         }
     }
 
-    fn digests(&self) -> impl Iterator<Item = &str> {
-        self.ids.iter().filter(|id| &*id.scheme == "digest").map(|id| &*id.id)
-    }
-
     pub(super) fn missing_login(&self) -> CloseReason {
         let user = self
+            .identity
             .digests()
             .next()
             .filter(|_| self.accepts_chroot_logins())
@@ -83,7 +73,7 @@ impl ClientConn {
     /// The session then expires, so the client hears of the refusal before it loses its locks. A stranger who resumes the session of
     /// another client does not end it.
     pub(super) fn refuse(&mut self, reason: CloseReason, last: Option<(Received, Ready)>) {
-        (self.refusal, self.input_ended) = (Some(Box::new(reason.clone())), true);
+        self.ending.refuse(reason.clone());
         match last {
             Some((received, reply)) => self.answer(received, Ready { then_close: Some(reason), ..reply }),
             // This client has its login, and its next connection would be admitted as one that resumes.
@@ -95,8 +85,10 @@ impl ClientConn {
     }
 
     pub(super) fn renew_session(&mut self) {
-        if let Some(session) = self.session().filter(|_| self.is_admitted() && self.refusal.is_none()) {
-            self.commands.push(ClientCommand::Touch { session, timeout_ms: self.timeout_ms });
+        if let Some(session) =
+            self.session().filter(|_| self.is_admitted() && self.ending.refusal().is_none())
+        {
+            self.commands.push(ClientCommand::Touch { session, timeout_ms: self.session.timeout_ms() });
         }
     }
 
@@ -113,7 +105,7 @@ impl ClientConn {
 
     /// Call it after a `digest` login. This member may not have the record of a new password yet, so later requests wait for a `sync`.
     pub(super) fn catch_up_for_login(&mut self) {
-        if self.accepts_chroot_logins() && !self.is_admitted() && !self.read_only {
+        if self.accepts_chroot_logins() && !self.is_admitted() && !self.session.is_read_only() {
             self.flow.wait_for_login();
             self.send_own(
                 LOGIN_XID,

@@ -5,8 +5,6 @@ use zk_jute::proxy::{Farewell, RESUME_WATCHES, Watch};
 use zk_jute::request::Response;
 use zk_jute::{ErrorCode, Reader, Zxid};
 
-use super::conn::Phase;
-use super::departure::{Departure, Mobility};
 use super::unwritten::Reply;
 use super::{ClientConn, CloseReason};
 use crate::effect::ClientMessage;
@@ -27,53 +25,49 @@ impl ClientConn {
     /// Ends the connection so that its client goes to another member. A proxy gets a farewell, once no write of the connection
     /// is open. Call [`Self::drive`] next.
     pub fn send_away(&mut self, now: Now, reason: CloseReason) {
-        if self.mobility == Mobility::Fixed || self.phase != Phase::Established || self.refusal.is_some() {
+        if !self.mobility.is_movable() || !self.session.is_established() || self.ending.refusal().is_some() {
             return self.close(reason);
         }
-        let until = Some(now.mono.plus_ms(self.longest_wait_ms()));
-        self.departure
-            .get_or_insert_with(|| Box::new(Departure { reason, until, is_released: false, listed: None }));
-        self.input_ended = true;
+        self.mobility.depart(reason, now.mono.plus_ms(self.longest_wait_ms()));
+        self.ending.end_input();
     }
 
     /// The member serves no more. If it has released the connection, the inbox says so.
     pub(super) fn end_service(&mut self, now: Now) {
         self.send_away(now, CloseReason::NotServing);
-        self.departure.iter_mut().for_each(|departure| departure.until = None);
+        self.mobility.end_wait();
     }
 
     pub(super) fn on_farewell(&mut self, now: Now) {
         self.end_service(now);
-        self.departure.iter_mut().for_each(|departure| departure.is_released = true);
-    }
-
-    pub(super) fn is_released(&self) -> bool {
-        self.departure.as_ref().is_some_and(|departure| departure.is_released)
-    }
-
-    pub(super) fn has_listed_watches(&self) -> bool {
-        self.departure.as_ref().is_some_and(|departure| departure.listed.is_some())
+        self.mobility.release();
     }
 
     pub(super) fn departure_deadline(&self) -> Option<Instant> {
-        self.departure.as_ref().filter(|_| !self.output_full() && !self.read_is_away())?.until
+        self.mobility.waits_until().filter(|_| !self.output_full() && !self.read_is_away())
     }
 
     /// Takes the next steps of a departure, as far as the output has room.
     pub(super) fn depart(&mut self, now: Now) {
-        let is_due = self.closing().is_none() && !self.output_full() && !self.read_is_away();
-        let Some(mut departure) = self.departure.take_if(|_| is_due) else { return };
-        if departure.listed.is_none() {
-            let has_open_write = self.fifo.sent() > 0 && !departure.is_released;
-            if has_open_write && departure.until.is_some_and(|until| now.mono < until) {
-                self.departure = Some(departure);
+        if !self.mobility.is_departing()
+            || self.closing().is_some()
+            || self.output_full()
+            || self.read_is_away()
+        {
+            return;
+        }
+        if self.mobility.listed().is_none() {
+            let has_open_write = self.fifo.sent() > 0 && !self.mobility.is_released();
+            if has_open_write && self.mobility.waits_until().is_some_and(|until| now.mono < until) {
                 return;
             }
-            (departure.until, departure.listed) =
-                (None, (!has_open_write).then(|| self.list_watches()).flatten());
+            let watches = (!has_open_write).then(|| self.list_watches()).flatten();
+            if let Some(reason) = self.mobility.pack(watches) {
+                return self.close(reason);
+            }
         }
-        let Some((zxid, watches)) = departure.listed.clone() else { return self.close(departure.reason) };
-        self.departure = Some(departure);
+        let Some((zxid, watches)) = self.mobility.listed() else { return };
+        let watches = watches.clone();
         while !self.output_full()
             && let Some(message) = self.inbox.take_seen(zxid)
         {
@@ -87,18 +81,18 @@ impl ClientConn {
 
     /// `None` if the watches may have missed an event, or if they are too many for one request.
     fn list_watches(&self) -> Option<(Zxid, Bytes)> {
-        let most = self.config.rules.max_buffer.saturating_sub(REQUEST_HEAD + self.xids.width.extra());
+        let most = self.config.rules.max_buffer.saturating_sub(REQUEST_HEAD + self.wire.width().extra());
         let tree = self.shared.tree.read();
         let (zxid, watches) = (tree.last_processed(), self.shared.watches.lock());
         // A persistent watch counts in both tables.
-        if self.mobility != Mobility::Movable(self.shared.interruptions())
+        if !self.mobility.is_uninterrupted(self.shared.interruptions())
             || watches.count_of(self.conn) / 2 > most / WATCH_LEAST
         {
             return None;
         }
         let mut list = watches.list(self.conn);
         drop((watches, tree));
-        if self.speaks_keeper && !mutant!("dialect_stays_behind") {
+        if self.wire.speaks_keeper() && !mutant!("dialect_stays_behind") {
             list.insert(0, Watch::keeper_dialect());
         }
         Some((zxid, Watch::encode_list(&list, most)?))
@@ -108,8 +102,8 @@ impl ClientConn {
         // The client learns of a failed move no later than it would learn here that the lease has ended.
         let lease = self.lease_end().zip(self.config.timing);
         let left_ms = lease.map(|(end, timing)| end.plus_ms(timing.renewal_ms()).ms_since(now.mono));
-        let lease_ms = left_ms.and_then(|ms| i32::try_from(ms).ok()).unwrap_or(self.timeout_ms / 3);
-        self.output.put_frame(0, |w| Farewell { zxid, lease_ms, watches }.encode(self.xids.width, w));
+        let lease_ms = left_ms.and_then(|ms| i32::try_from(ms).ok()).unwrap_or(self.session.timeout_ms() / 3);
+        self.output.put_frame(0, |w| Farewell { zxid, lease_ms, watches }.encode(self.wire.width(), w));
         self.close(CloseReason::Farewell);
     }
 
@@ -118,22 +112,29 @@ impl ClientConn {
         let arriving = reader.i64().and_then(|left_at| {
             let mut watches = Watch::decode_list(&mut reader)?;
             if watches.first() == Some(&Watch::keeper_dialect()) {
-                self.speaks_keeper = true;
+                self.wire.switch_to_keeper();
                 watches.remove(0);
             }
             watches.retain(|Watch { path, kinds }| {
-                self.chroots.contains(path) || *kinds == ONCE_FOR_DATA && self.chroots.shows(path)
+                self.identity.chroots().contains(path)
+                    || *kinds == ONCE_FOR_DATA && self.identity.chroots().shows(path)
             });
-            self.turn_left = self.turn_left.saturating_sub(watches.len());
+            self.turn.spend(watches.len());
             Ok((
                 Zxid(left_at),
-                Arriving::new(self.conn, self.session, &self.ids, &self.config.rules, &watches),
+                Arriving::new(
+                    self.conn,
+                    self.session.id(),
+                    self.identity.ids(),
+                    &self.config.rules,
+                    &watches,
+                ),
             ))
         });
         let tree = self.shared.tree.read();
         let zxid = tree.last_processed();
         let result = match arriving {
-            Ok(_) if self.speaks_keeper && self.shared.extensions() == Extensions::Absent => {
+            Ok(_) if self.wire.speaks_keeper() && self.shared.extensions() == Extensions::Absent => {
                 Err(ErrorCode::Unimplemented)
             }
             // The member may have released its tree since the handshake.
@@ -141,8 +142,8 @@ impl ClientConn {
             // A session gets only events that it could have got. A local session has no beginning in the log.
             Ok((left_at, _))
                 if left_at < zxid
-                    && (tree.session_timeout(self.session).is_none()
-                        || self.shared.watches.lock().recent.began_after(self.session, left_at)) =>
+                    && (tree.session_timeout(self.session.id()).is_none()
+                        || self.shared.watches.lock().recent.began_after(self.session.id(), left_at)) =>
             {
                 Err(ErrorCode::NoAuth)
             }

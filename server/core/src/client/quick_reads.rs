@@ -4,7 +4,6 @@ use bytes::{Buf as _, BytesMut};
 use zk_jute::Zxid;
 
 use super::ClientConn;
-use super::conn::Phase;
 use super::frame::Peeked;
 use super::limits::Guest;
 use crate::shared::Service;
@@ -17,9 +16,9 @@ const AT_ONCE: usize = 32;
 impl ClientConn {
     /// False if the next packet has to take the usual way.
     pub(super) fn read_quickly(&mut self, now: Now, input: &mut BytesMut) -> bool {
-        let is_idle = self.phase == Phase::Established && !self.flow.lacks_lease() && self.fifo.is_empty();
+        let is_idle = self.session.is_established() && !self.flow.lacks_lease() && self.fifo.is_empty();
         let (xids, limit) =
-            (self.xids.width, self.config.rules.max_buffer.min(self.config.request_allowance));
+            (self.wire.width(), self.config.rules.max_buffer.min(self.config.request_allowance));
         let mut rest = &input[..];
         let mut reads = std::iter::from_fn(|| {
             let request = Peeked::next(&mut rest, xids, limit)?;
@@ -45,13 +44,13 @@ impl ClientConn {
             if self.output_full()
                 || self.flow.large_bytes(len) > 0
                 || node.is_some_and(|node| !read.is_quick(node, &tree))
-                || !self.chroots.contains(read.path)
+                || !self.identity.chroots().contains(read.path)
             {
                 break;
             }
-            let xid = self.xids.open(xid);
-            self.turn_left = self.turn_left.saturating_sub(1);
-            match PlainRead::check(node, &tree, &self.ids, &self.config.rules) {
+            let xid = self.wire.open(xid);
+            self.turn.spend(1);
+            match PlainRead::check(node, &tree, self.identity.ids(), &self.config.rules) {
                 Ok(node) => {
                     let bytes =
                         self.reply(now, now.mono, (xid, op), zxid.0, (0, 0), |w| read.encode(node, w));

@@ -5,7 +5,6 @@ use std::sync::{Arc, Weak};
 use parking_lot::Mutex;
 use zk_jute::{ErrorCode, OpCode, Zxid};
 
-use super::departure::Mobility;
 use super::fifo::Read;
 use super::long_work::{Caller, LongRead, LongWork, NextRead};
 use super::unwritten::Reply;
@@ -41,8 +40,13 @@ impl ClientConn {
     }
 
     fn caller(&self) -> Caller {
-        let is_proxy = self.mobility != Mobility::Fixed;
-        Caller { conn: self.conn, session: self.session, chroots: self.chroots.clone(), is_proxy }
+        let is_proxy = self.mobility.is_movable();
+        Caller {
+            conn: self.conn,
+            session: self.session.id(),
+            chroots: self.identity.chroots().clone(),
+            is_proxy,
+        }
     }
 
     /// True if the next request cannot be answered now. Otherwise a read has the memory for its answer.
@@ -60,7 +64,7 @@ impl ClientConn {
         let (rules, backlog) = (&self.config.rules, &self.shared.backlog);
         let cost = match std::mem::take(&mut self.next_read) {
             NextRead::Weighed(cost) => cost,
-            _ => ReadCost::of(&self.shared, rules, self.session, *op, body),
+            _ => ReadCost::of(&self.shared, rules, self.session.id(), *op, body),
         };
         let is_long = cost.work > rules.atomic_nodes();
         let fits = !backlog.is_full() || cost.own.max(cost.shared) <= backlog.answers.share();
@@ -72,7 +76,7 @@ impl ClientConn {
             self.next_read = if is_long { NextRead::Weighed(cost) } else { NextRead::Unseen };
             return true;
         }
-        self.turn_left = self.turn_left.saturating_sub(cost.work);
+        self.turn.spend(cost.work);
         if is_long {
             let read = Arc::new(Mutex::new(LongRead { asked: Some(read.clone()), found: None }));
             self.hand_over(Arc::downgrade(&read));

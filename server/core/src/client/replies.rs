@@ -24,7 +24,7 @@ impl ClientConn {
             // The answer to a write must not overtake a reply that waits for its events.
             if self.closing().is_some()
                 || self.unwritten.reply.is_some()
-                || self.departure.is_some()
+                || self.mobility.is_departing()
                 || !self.release(now)
             {
                 return;
@@ -60,7 +60,8 @@ impl ClientConn {
     /// Sends held writes to the core as far as the limits allow. True if one was refused, whose answer may be next.
     fn release(&mut self, now: Now) -> bool {
         let may_pass = !self.output_full() && !self.shared.backlog.is_tight();
-        let Self { fifo, flow, stats, commands, shared, chroots, .. } = self;
+        let Self { fifo, flow, stats, commands, shared, identity, .. } = self;
+        let chroots = identity.chroots();
         let mut tree = None;
         let passes = |read: PlainRead<'_>| {
             let tree = tree.get_or_insert_with(|| shared.tree.read());
@@ -75,14 +76,14 @@ impl ClientConn {
 
     /// True if no read and no ping may be answered now.
     pub(super) fn withholds_reads(&self) -> bool {
-        self.flow.lacks_lease() || self.departure.as_ref().is_some_and(|departure| departure.is_final())
+        self.flow.lacks_lease() || self.mobility.is_final()
     }
 
     /// A ping tells how far this server is, but only if no reply of this connection is due before that point.
     pub(super) fn ping(&mut self, now: Now, since: Instant) {
         let (xid, op) = (xid::PING, OpCode::Ping as i32);
         if !self.fifo.is_empty() {
-            self.reply(now, since, (xid, op), self.last_zxid, (0, 0), |_| {});
+            self.reply(now, since, (xid, op), self.wire.last_zxid(), (0, 0), |_| {});
             return;
         }
         let zxid = self.shared.tree.read().last_processed();
@@ -169,7 +170,7 @@ impl ClientConn {
         while self.closing().is_none()
             && !self.output_full()
             && !self.inbox.is_empty()
-            && !self.has_listed_watches()
+            && self.mobility.listed().is_none()
             && !self.read_is_away()
         {
             // The answer to a write must not overtake a read or a ping that waits for the lease.
@@ -205,17 +206,16 @@ impl ClientConn {
                 }
                 self.on_reply(now, xid, zxid, err, &response);
             }
-            ClientMessage::Event { .. } | ClientMessage::Burst { .. } if self.refusal.is_some() => {}
+            ClientMessage::Event { .. } | ClientMessage::Burst { .. } if self.ending.refusal().is_some() => {}
             ClientMessage::Event { zxid, event } => self.event(zxid.0, &event),
             ClientMessage::Burst { zxid, events } => {
                 self.unwritten.burst = Some((zxid, events));
                 self.write_burst();
             }
             ClientMessage::Farewell => self.on_farewell(now),
-            ClientMessage::Close if self.is_released() => {}
+            ClientMessage::Close if self.mobility.is_released() => {}
             ClientMessage::Close => {
-                let refusal = self.refusal.take();
-                self.close(refusal.map_or(CloseReason::ByServer, |reason| *reason));
+                self.close(self.ending.refusal().cloned().unwrap_or(CloseReason::ByServer));
             }
         }
     }
@@ -224,8 +224,8 @@ impl ClientConn {
         let Some((since, op, read)) = self.fifo.pop_sent(xid) else {
             return self.close(CloseReason::Internal(format!("reply to xid {xid} out of turn")));
         };
-        if let Some(refusal) = self.refusal.take_if(|_| op == OpCode::CloseSession as i32) {
-            return self.close(*refusal);
+        if let Some(refusal) = self.ending.refusal().filter(|_| op == OpCode::CloseSession as i32) {
+            return self.close(refusal.clone());
         }
         if has_error(ErrorCode::SessionMoved, err, response) {
             // An error of the connection, not of the request: this client is served elsewhere (ZOOKEEPER-710).
@@ -252,7 +252,7 @@ impl ClientConn {
 
     fn event(&mut self, zxid: i64, event: &WatcherEvent) {
         let bytes = self.output.put_frame(0, |w| {
-            let xid = self.xids.width.begin_header(xid::NOTIFICATION.into(), w);
+            let xid = self.wire.width().begin_header(xid::NOTIFICATION.into(), w);
             ReplyHeader { xid, zxid, err: 0 }.encode(w);
             event.encode(w);
         });
@@ -269,12 +269,9 @@ impl ClientConn {
         (err, more): (i32, usize),
         body: impl FnOnce(&mut Writer<'_>),
     ) -> usize {
-        // A zxid of 0 or -1 says nothing and stays. A refused client has missed events, and must be able to ask for them.
-        let seen = if self.refusal.is_some() { self.last_zxid } else { zxid.max(self.last_zxid) };
-        let zxid = if zxid > 0 { seen } else { zxid };
-        self.last_zxid = self.last_zxid.max(zxid);
+        let zxid = self.wire.show(zxid, self.ending.refusal().is_some());
         let bytes = self.output.put_frame(more, |w| {
-            ReplyHeader { xid: self.xids.begin_reply(xid, w), zxid, err }.encode(w);
+            ReplyHeader { xid: self.wire.begin_reply(xid, w), zxid, err }.encode(w);
             body(w);
         });
         self.stats.reply_sent(op, bytes);

@@ -6,7 +6,6 @@ use zk_jute::records::Id;
 use zk_jute::request::{MultiHeader, Request, RequestHeader, next_part};
 use zk_jute::{ErrorCode, OpCode, Reader, Writer};
 
-use super::departure::Mobility;
 use super::fifo::{Read, Ready, Received, Step};
 use super::frame::decode;
 use super::{ClientConn, CloseReason, eager};
@@ -15,16 +14,6 @@ use crate::pipeline::auth::{Refusal, authenticate, authenticate_by_key};
 use crate::shared::Service;
 use crate::time::Now;
 
-/// An active session is reported to the core this many times a timeout, so it looks older than it is by an eighth of
-/// the timeout at most. A fixed interval would be too long for a short timeout (seed 38275: 100 ms of 300 ms, and two
-/// hops of PINGs behind an observer master used up the rest).
-const TOUCHES_PER_TIMEOUT: u64 = 8;
-/// Identities of one connection. They are sent with every write, so their bytes are limited too: a hundred identities
-/// of a megabyte each would make a packet that no leader reads, and every follower that forwards it would lose its
-/// link.
-const MAX_IDS: usize = 256;
-/// Bytes of all identities of one connection, 256 of them at most.
-const MAX_ID_BYTES: usize = 64 << 10;
 /// Bodies below this are copied out of the buffer they came in, which is no smaller: a slice of it would hold all of it for
 /// as long as the request waits or its transaction is in memory.
 const COPIED_BELOW: usize = 64 << 10;
@@ -110,7 +99,7 @@ impl ClientConn {
             return self.end_service(now);
         }
         let mut reader = Reader::new(frame.clone());
-        let RequestHeader { xid, op } = match self.xids.read_header(&mut reader) {
+        let RequestHeader { xid, op } = match self.wire.read_header(&mut reader) {
             Ok(header) => header,
             Err(error) => return self.close(CloseReason::BadHeader(error)),
         };
@@ -121,16 +110,12 @@ impl ClientConn {
         let received =
             Received { at: now.mono, bytes: frame.len(), large: self.flow.large_bytes(frame.len()) };
         let is_login = [OpCode::Auth as i32, OpCode::Sasl as i32].contains(&op);
-        self.turn_left = self.turn_left.saturating_sub(if is_login {
-            LOGIN_WORK
-        } else {
-            1 + frame.len() / BYTES_AS_WORK
-        });
+        self.turn.spend(if is_login { LOGIN_WORK } else { 1 + frame.len() / BYTES_AS_WORK });
         if !self.is_admitted() && !is_login {
             let reply = ready(xid, op, 0, ErrorCode::SessionClosedRequireAuth);
             return self.refuse(self.missing_login(), Some((received, reply)));
         }
-        let (body, known) = (reader.rest(), self.operation(op));
+        let (body, known) = (reader.rest(), self.wire.operation(op));
         if !self.visit(op, &body) {
             return;
         }
@@ -143,24 +128,24 @@ impl ClientConn {
         match known.map_or(other, Kind::of) {
             Kind::Write(code) => self.on_write(received, xid, code, body),
             Kind::CloseSession => {
-                self.input_ended = true;
+                self.ending.end_input();
                 self.on_write(received, xid, OpCode::CloseSession, body);
             }
             Kind::Read(code) => self.on_read(received, xid, code, Ok(body)),
             Kind::Ping if self.ping_overtakes(now) => {
-                self.xids.answer_last_first();
+                self.wire.answer_last_first();
                 self.ping(now, now.mono);
             }
             Kind::Ping => self.fifo.push_local(received, Step::Ping),
             Kind::Auth => self.on_auth(received, xid, body),
             Kind::Sasl => self.on_sasl(received, xid, body),
-            Kind::ResumeWatches if self.mobility != Mobility::Fixed => {
+            Kind::ResumeWatches if self.mobility.is_movable() => {
                 self.fifo.push_local(received, Step::ResumeWatches { xid, body });
             }
             // As upstream, close the connection without an answer.
             Kind::Internal => self.close(CloseReason::Unimplemented(op)),
             Kind::ResumeWatches | Kind::Unimplemented => {
-                self.input_ended = true;
+                self.ending.end_input();
                 let then_close = Some(CloseReason::Unimplemented(op));
                 self.answer(
                     received,
@@ -182,13 +167,13 @@ impl ClientConn {
 
     /// Sends a request in the name of the client, which must not get the answer.
     pub(super) fn send_own(&mut self, xid: i32, op: OpCode, body: Bytes) {
-        self.on_write(Received { at: self.last_heard, bytes: 0, large: 0 }, xid, op, body);
+        self.on_write(Received { at: self.liveness.last_heard(), bytes: 0, large: 0 }, xid, op, body);
     }
 
     fn on_read(&mut self, received: Received, xid: i32, op: OpCode, body: Result<Bytes, ErrorCode>) {
         // A read that is carried out at once needs no copy.
         let body = if self.fifo.is_empty() { body } else { body.map(detached) };
-        self.fifo.push_local(received, Step::Read(Read { xid, op, body, ids: self.ids.clone() }));
+        self.fifo.push_local(received, Step::Read(Read { xid, op, body, ids: self.identity.ids().clone() }));
     }
 
     /// A write that is refused here is answered as a read that fails: in its turn, with the zxid this server is at.
@@ -199,18 +184,18 @@ impl ClientConn {
         {
             return self.on_read(received, xid, op, Err(code));
         }
-        if self.read_only && op != OpCode::CloseSession {
+        if self.session.is_read_only() && op != OpCode::CloseSession {
             return self.on_read(received, xid, op, Err(ErrorCode::NotReadOnly));
         }
-        if let Err(failure) = self.chroots.check(op, &body) {
+        if let Err(failure) = self.identity.chroots().check(op, &body) {
             return self.answer(received, failed(xid, op as i32, body, failure));
         }
         if self.config.rules.eager_acl_check
-            && let Err(code) = eager::check(&self.shared, &self.config.rules, &self.ids, op, &body)
+            && let Err(code) = eager::check(&self.shared, &self.config.rules, self.identity.ids(), op, &body)
         {
             return self.answer(received, ready(xid, op as i32, 0, code));
         }
-        let (session, body, auth) = (self.session, detached(body), self.ids.clone());
+        let (session, body, auth) = (self.session.id(), detached(body), self.identity.ids().clone());
         received.bytes += auth.iter().map(Id::text_len).sum::<usize>();
         let request = ClientRequest { session, xid, op: op as i32, body, auth, reads: Vec::new() };
         let at_once = !self.fifo.holds() && self.flow.take_place();
@@ -232,14 +217,14 @@ impl ClientConn {
                 authenticate_by_key(tree.node("/key").and_then(|node| node.data()), &auth)
             }
             // The certificate has proven the identity already.
-            "x509" if self.ids.iter().any(|id| &*id.scheme == "x509") => Ok(Vec::new()),
+            "x509" if self.identity.ids().iter().any(|id| &*id.scheme == "x509") => Ok(Vec::new()),
             _ => authenticate(&scheme, &auth, self.peer_ip, &self.config.rules),
         };
         if &*scheme == "ensemble" {
             self.stats.asked_for_ensemble(&auth, &self.config.rules, proved.is_ok());
         }
         match proved.and_then(|ids| self.add_ids(ids)) {
-            Ok(()) if self.closing().is_some() || self.refusal.is_some() => {}
+            Ok(()) if !self.ending.is_welcome() => {}
             Ok(()) => {
                 if &*scheme == "digest" {
                     self.catch_up_for_login();
@@ -254,22 +239,12 @@ impl ClientConn {
     }
 
     pub(super) fn add_ids(&mut self, proved: Vec<Id>) -> Result<(), Refusal> {
-        let mut ids = self.ids.to_vec();
-        for id in proved {
-            if !ids.contains(&id) {
-                ids.push(id);
-            }
-        }
-        let bytes: usize = ids.iter().map(Id::text_len).sum();
-        if ids.len() > MAX_IDS || bytes > MAX_ID_BYTES {
-            return Err(Refusal::Failed);
-        }
         let was_admitted = self.is_admitted();
-        self.ids = ids.into();
+        self.identity.add(proved)?;
         if !was_admitted {
             self.confirm_resumption();
         }
-        self.shared.watches.lock().set_auth(self.conn, self.session, &self.ids);
+        self.shared.watches.lock().set_auth(self.conn, self.session.id(), self.identity.ids());
         self.check_chroot_login();
         self.join_tenant(true);
         Ok(())
@@ -280,9 +255,7 @@ impl ClientConn {
     }
 
     pub(super) fn touch(&mut self, now: Now) {
-        let every = u64::from(self.timeout_ms.max(0).unsigned_abs()) / TOUCHES_PER_TIMEOUT;
-        if now.mono.ms_since(self.last_touch) >= every {
-            self.last_touch = now.mono;
+        if self.liveness.touch(now.mono, self.session.span_ms()) {
             self.renew_session();
         }
     }

@@ -75,7 +75,7 @@ impl<D: Disk> Store<D> {
         let range = |cut: &Aside| cut.manifest.as_ref().map(|cut| (cut.after.0, cut.last.0));
         let cuts =
             || all.iter().filter(|one| one.kind == AsideKind::Cut).filter_map(|cut| Some((range(cut)?, cut)));
-        let (mut dirs, mut end) = (Vec::new(), self.last_durable);
+        let (mut dirs, mut end) = (Vec::new(), self.end.durable());
         // The history went on without the cuts of earlier epochs.
         while let Some(((_, last), cut)) = cuts()
             .filter(|((after, last), _)| *after == end && *last > end)
@@ -90,7 +90,7 @@ impl<D: Disk> Store<D> {
     /// A sector that stays unreadable becomes zeros, so that the member keeps the rest and goes on.
     fn copy_kept(&self, from: &Path, to: &Path) -> Result<(), StoreError> {
         match copy_file(&self.disk, Window::open(&self.disk, from)?, to) {
-            Err(error) if self.read_errors.is_lasting(&error) => {
+            Err(error) if self.health.is_lasting(&error) => {
                 copy_file(&self.disk, Window::open_lenient(&self.disk, from)?, to)
             }
             copied => copied,
@@ -102,7 +102,7 @@ impl<D: Disk> Store<D> {
     /// # Errors
     /// As [`Store::sync`]. The history is unchanged.
     pub fn keep_tail(&mut self, after: Zxid, txns: &[(Zxid, Bytes)]) -> Result<Option<PathBuf>, StoreError> {
-        self.ready()?;
+        self.health.ready()?;
         let Some(((first, _), (last, _))) = txns.first().zip(txns.last()) else { return Ok(None) };
         let (Self { disk, layout, .. }, log) = (&*self, format!("log.{:x}", first.0));
         let has_all = |dir: &Path| {

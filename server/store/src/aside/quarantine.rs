@@ -31,7 +31,6 @@ use crate::log::padding;
 use crate::names::{
     self, ACCEPTED_EPOCH, CURRENT_EPOCH, FENCED, KEPT, Layout, MY_ID, QUARANTINE, RESERVE, RESYNC,
 };
-use crate::read_errors::ReadErrors;
 use crate::record::epoch_file::{EpochFile, read_epoch};
 use crate::record::promise_files;
 use crate::record::promises::{Promises, Stage};
@@ -87,11 +86,12 @@ impl<D: Disk> Store<D> {
         reason: &str,
         owed: Option<Promised>,
     ) -> Result<(), StoreError> {
-        self.ready_for_marks()?;
+        self.health.ready_for_marks()?;
         let marked = self.free_name(QUARANTINE, since_ms).and_then(|quarantine| {
             // A power cut from here on cannot make the promise uncertain.
-            if let Some((damage, Some(promises))) = self.damage.clone()
-                && let Some((epoch, zxid)) = owed.or(damage.claim.exact())
+            if let Some(damaged) = &self.damaged
+                && let Some(promises) = damaged.owed()
+                && let Some((epoch, zxid)) = owed.or(damaged.damage().claim.exact())
             {
                 let is_learned = epoch < promises.current || zxid > promises.durable;
                 // Until the data is aside, a recovery needs the rest of the record to find the damage again.
@@ -103,8 +103,8 @@ impl<D: Disk> Store<D> {
                 })?;
             }
             let reason = names::shortened(reason).to_owned();
-            let last = if self.ready().is_ok() {
-                self.last_appended
+            let last = if self.health.ready().is_ok() {
+                self.end.appended()
             } else {
                 self.last_intact().unwrap_or_default()
             };
@@ -115,7 +115,7 @@ impl<D: Disk> Store<D> {
                 moved: false,
                 member: self.cfg.my_id,
                 last: last.0,
-                diverged: self.damage.as_ref().is_some_and(|(damage, _)| damage.diverged),
+                diverged: self.damage().is_some_and(|damage| damage.diverged),
             })
         });
         self.fail_unless_full(marked)
@@ -127,10 +127,10 @@ impl<D: Disk> Store<D> {
     /// As [`Store::write_accepted_epoch`].
     pub fn give_up(&mut self, since_ms: i64) -> Result<(), StoreError> {
         // During a resync, the old files are in its quarantine.
-        if self.ready().is_ok() {
+        if self.health.ready().is_ok() {
             self.keep_quarantine()?;
         }
-        self.ready_for_marks()?;
+        self.health.ready_for_marks()?;
         let marked = self.free_name(KEPT, since_ms).and_then(|quarantine| {
             let (reason, member) = ("a user chose the data of another member".to_owned(), self.cfg.my_id);
             let (last, diverged) = (self.last_intact().unwrap_or_default().0, false);
@@ -144,7 +144,7 @@ impl<D: Disk> Store<D> {
     /// # Errors
     /// As [`Store::sync`].
     pub fn end_resync(&mut self) -> Result<(), StoreError> {
-        self.ready()?;
+        self.health.ready()?;
         let removed = files::remove_durably(&self.disk, &self.layout.data_root.join(RESYNC));
         self.fail_on_error(removed).map(drop)
     }
@@ -183,7 +183,8 @@ impl<D: Disk> Store<D> {
         let Some(mut resync) = marked else { return Ok(None) };
         let gives_up = resync.quarantine.starts_with(KEPT);
         if !resync.moved {
-            (self.last_durable, self.read_errors, self.diverged) = (Zxid::ZERO, ReadErrors::default(), false);
+            self.end.require(Zxid::ZERO);
+            self.health.forget_files();
             for dir in self.layout.data_dirs() {
                 self.move_aside(&dir, &resync.quarantine)?;
             }

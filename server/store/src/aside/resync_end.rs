@@ -24,7 +24,7 @@ impl<D: Disk> Store<D> {
         let own = promise_files::read(&self.disk, &old).map(|found| found.promises).unwrap_or_default();
         let may_refill = own.stage == Stage::Owing && !own.diverged && own.owed_epoch.is_none();
         let record =
-            self.record.promises.clone().filter(|record| record.stage == Stage::Owing).unwrap_or(own);
+            self.record.promises().cloned().filter(|record| record.stage == Stage::Owing).unwrap_or(own);
         let epochs = lineage::read(&self.disk, &old).epochs;
         // The member may have logged more behind the mark.
         let last = if resync.last > 0 { record.durable.max(Zxid(resync.last)) } else { Zxid::ZERO };
@@ -57,7 +57,7 @@ impl<D: Disk> Store<D> {
     /// # Errors
     /// As [`Store::sync`].
     pub fn keep_quarantine(&mut self) -> Result<Vec<PathBuf>, StoreError> {
-        self.ready()?;
+        self.health.ready()?;
         let rename = || {
             let Some(resync) = read_resync(&self.disk, &self.layout)? else { return Ok(Vec::new()) };
             let (name, mut kept) = (resync.quarantine.replacen(QUARANTINE, KEPT, 1), Vec::new());
@@ -83,7 +83,7 @@ impl<D: Disk> Store<D> {
     /// # Errors
     /// As [`Store::sync`].
     pub fn take_back(&mut self) -> Result<(), StoreError> {
-        self.ready_for_marks()?;
+        self.health.ready_for_marks()?;
         let undone = self.undo_resync();
         self.fail_on_error(undone)
     }

@@ -26,7 +26,8 @@ impl<D: Disk> Store<D> {
     /// The quarantine of the resync that is under way. `None` unless this member has set its data aside and has no other yet.
     /// A kept directory always stays whole.
     pub fn spare_files(&self) -> Option<SpareFiles> {
-        let resync = if self.has_history { None } else { read_resync(&self.disk, &self.layout).ok()? };
+        let resync =
+            if self.beginning.has_history() { None } else { read_resync(&self.disk, &self.layout).ok()? };
         let name = Some(resync?.quarantine).filter(|name| name.starts_with(QUARANTINE))?;
         Some(SpareFiles { files: self.layout.in_quarantine(&name), max_record: self.cfg.max_record })
     }
@@ -42,7 +43,7 @@ impl<D: Disk> Store<D> {
         needed: u64,
         has_room: &dyn Fn() -> bool,
     ) -> Result<Vec<PathBuf>, StoreError> {
-        self.ready()?;
+        self.health.ready()?;
         let removed = spare.remove(&self.disk, needed, has_room);
         self.fail_on_error(removed)
     }

@@ -4,3 +4,4 @@ pub(crate) mod epoch_file;
 pub(crate) mod lineage;
 pub(crate) mod promise_files;
 pub(crate) mod promises;
+mod steps;

@@ -13,9 +13,8 @@ use zk_jute::Zxid;
 use crate::config::StoreConfig;
 use crate::disk::{Disk, DiskFile};
 use crate::error::StoreError;
-use crate::names::{COPIED, LINEAGE, Layout, PROMISES, PROMISES_COPY};
-use crate::record::promises::{LEN, PromiseWriter, Promises, Stage};
-use crate::store::Store;
+use crate::names::{LINEAGE, Layout, PROMISES, PROMISES_COPY};
+use crate::record::promises::{LEN, Promises, Stage};
 use crate::{files, mutants};
 
 pub(crate) fn paths(layout: &Layout) -> [PathBuf; 2] {
@@ -35,7 +34,7 @@ pub(crate) struct Found {
     pub(crate) lost: Option<PathBuf>,
 }
 
-fn read_copy<D: Disk>(disk: &D, path: &Path) -> Option<(Promises, i64)> {
+pub(super) fn read_copy<D: Disk>(disk: &D, path: &Path) -> Option<(Promises, i64)> {
     Promises::decode(&files::read_small_bytes(disk, path).ok()??)
 }
 
@@ -107,139 +106,103 @@ pub fn sync_promises<D: Disk>(disk: &D, cfg: &StoreConfig) -> io::Result<()> {
     }
 }
 
-impl<D: Disk> Store<D> {
+/// The record of a store, and its first copy for the writes after each fsync.
+pub(crate) struct PromiseWriter<D: Disk> {
+    promises: Option<Promises>,
+    /// With the identity of the file.
+    first: Option<(D::File, i64)>,
+}
+
+impl<D: Disk> PromiseWriter<D> {
+    pub(crate) const fn of(promises: Option<Promises>) -> Self {
+        Self { promises, first: None }
+    }
+
+    /// `None` before a recovery, and with `forceSync=no`, which promises nothing.
+    pub(crate) const fn promises(&self) -> Option<&Promises> {
+        self.promises.as_ref()
+    }
+
+    pub(crate) fn epoch_ends(&self) -> &[Zxid] {
+        self.promises.as_ref().map_or(&[], |promises| &promises.epoch_ends)
+    }
+
     /// Changes the record in both files, durably.
-    pub(crate) fn promise(&mut self, change: impl FnOnce(&mut Promises)) -> Result<(), StoreError> {
-        let Some(mut next) = self.record.promises.clone() else { return Ok(()) };
+    pub(crate) fn write(
+        &mut self,
+        disk: &D,
+        layout: &Layout,
+        change: impl FnOnce(&mut Promises),
+    ) -> Result<(), StoreError> {
+        let Some(mut next) = self.promises.clone() else { return Ok(()) };
         change(&mut next);
         next.generation = next.generation.saturating_add(1);
-        next.boot = self.disk.boot().unwrap_or(0);
-        let [first, second] = paths(&self.layout);
-        if read_copy(&self.disk, &first).is_some() {
+        next.boot = disk.boot().unwrap_or(0);
+        let [first, second] = paths(layout);
+        if read_copy(disk, &first).is_some() {
             // Only the first copy has the last zxid, so it must not be torn before the second has it too.
-            self.write_copy(&second, &next, 2)?;
-            self.record.first = self.write_copy(&first, &next, 1)?;
+            Self::write_copy(disk, &second, &next, 2)?;
+            self.first = Self::write_copy(disk, &first, &next, 1)?;
         } else {
             // A second copy of this boot without the first one would look like damage after a kill.
-            self.record.first = self.write_copy(&first, &next, 1)?;
-            self.write_copy(&second, &next, 2)?;
+            self.first = Self::write_copy(disk, &first, &next, 1)?;
+            Self::write_copy(disk, &second, &next, 2)?;
         }
-        self.record.promises = Some(next);
+        self.promises = Some(next);
         Ok(())
     }
 
-    /// Writes the record again if a copy is damaged or missing. Returns true if that has repaired it.
-    ///
-    /// # Errors
-    /// As [`Store::sync`].
-    pub fn renew_damaged_record(&mut self) -> Result<bool, StoreError> {
-        let is_whole =
-            |store: &Self| paths(&store.layout).iter().all(|path| read_copy(&store.disk, path).is_some());
-        if self.ready().is_err() || self.record.promises.is_none() || is_whole(self) {
-            return Ok(false);
-        }
-        let written = self.promise(|_| {});
-        self.fail_on_error(written).map(|()| is_whole(self))
-    }
-
     /// The log is durable up to `zxid`. Call this before the member acknowledges it.
-    pub(crate) fn promise_logged(&mut self, zxid: Zxid) -> Result<(), StoreError> {
-        let Some(promises) = self.record.promises.as_mut().filter(|promises| promises.durable < zxid) else {
+    pub(crate) fn logged(&mut self, layout: &Layout, zxid: Zxid) -> Result<(), StoreError> {
+        let Some(promises) = self.promises.as_mut().filter(|promises| promises.durable < zxid) else {
             return Ok(());
         };
         (promises.durable, promises.stage) = (zxid, Stage::Running);
         (promises.refilled, promises.cut) = (false, false);
-        self.write_first_copy()
+        self.write_first_copy(layout)
     }
 
     /// Without an fsync.
-    fn write_first_copy(&mut self) -> Result<(), StoreError> {
-        let PromiseWriter { promises: Some(promises), first: Some((file, identity)) } = &mut self.record
-        else {
+    pub(super) fn write_first_copy(&mut self, layout: &Layout) -> Result<(), StoreError> {
+        let Self { promises: Some(promises), first: Some((file, identity)) } = self else {
             return Ok(());
         };
         file.write_at(0, &promises.encode(*identity))
-            .map_err(|error| StoreError::io(&self.layout.log_dir.join(PROMISES), "write")(error))
+            .map_err(|error| StoreError::io(&layout.log_dir.join(PROMISES), "write")(error))
     }
 
-    /// [`Store::learn_committed`] while no append is under way.
-    ///
-    /// # Errors
-    /// As [`Store::append`].
-    pub fn record_committed(&mut self, zxid: Zxid) -> Result<(), StoreError> {
-        self.ready()?;
-        if self.record.promises.as_ref().is_none_or(|promises| promises.committed >= zxid) {
-            return Ok(());
-        }
-        self.learn_committed(zxid);
-        match self.write_first_copy() {
-            // A file system that copies on write needs space for it. The earlier zxid is true too.
-            Err(StoreError::NoSpace { .. }) => Ok(()),
-            written => self.fail_on_error(written),
-        }
-    }
-
-    /// Stores whether the tree is a copy of one that no quorum of witnesses had confirmed.
-    ///
-    /// # Errors
-    /// As [`Store::sync`].
-    pub fn mark_copy(&mut self, is_copy: bool) -> Result<(), StoreError> {
-        self.ready()?;
-        let written = self.promise(|promises| promises.copy = is_copy).and_then(|()| match is_copy {
-            true if self.cfg.force_sync => Ok(()),
-            true => self.write_reserved(&self.layout.in_snap_dir(COPIED), ""),
-            false => self.remove_marks(&[COPIED]),
-        });
-        self.fail_on_error(written)
-    }
-
-    /// All up to `zxid` is committed. The record gets that with the next [`Store::sync`], so a kill does not take it.
-    pub fn learn_committed(&mut self, zxid: Zxid) {
-        if let Some(promises) = &mut self.record.promises {
+    pub(crate) fn learn_committed(&mut self, zxid: Zxid) {
+        if let Some(promises) = &mut self.promises {
             promises.committed = promises.committed.max(zxid);
         }
     }
 
-    /// The next transaction begins a new epoch. Within a log, damage there is visible anyway, so the end costs no fsync of its
-    /// own: it goes to the disk with the next zxid.
-    pub(crate) fn promise_epoch_end(&mut self, end: Zxid) -> Result<(), StoreError> {
-        self.record.promises.iter_mut().for_each(|promises| promises.add_epoch_end(end));
-        if self.log.is_closed() { self.promise(|_| {}) } else { Ok(()) }
-    }
-
-    /// Starts a record, or goes on with one. With `forceSync=no` it removes the files, which would fall behind.
-    pub(crate) fn begin_promises(&mut self, promises: Promises) -> Result<(), StoreError> {
-        if self.cfg.force_sync {
-            self.record = PromiseWriter::of(Some(promises));
-            return self.promise(|_| {});
-        }
-        self.record = PromiseWriter::of(None);
-        paths(&self.layout).iter().try_for_each(|path| files::remove_durably(&self.disk, path).map(drop))
+    /// It goes to the disk with the next write.
+    pub(crate) fn end_epoch(&mut self, end: Zxid) {
+        self.promises.iter_mut().for_each(|promises| promises.add_epoch_end(end));
     }
 
     /// Returns `None` if the disk has no room for a copy that does not exist: a member must start on a full disk.
     /// The file has the record so many `times`.
     fn write_copy(
-        &self,
+        disk: &D,
         path: &Path,
         promises: &Promises,
         times: usize,
     ) -> Result<Option<(D::File, i64)>, StoreError> {
         let write = |mut file: D::File| {
-            let identity = self.disk.identity(path).unwrap_or(0);
+            let identity = disk.identity(path).unwrap_or(0);
             file.write_at(0, &promises.encode(identity).repeat(times))
                 .map_err(StoreError::io(path, "write"))?;
             file.sync().map_err(StoreError::sync(path))?;
             Ok(Some((file, identity)))
         };
-        let is_new = !files::exists(&self.disk, path)?;
-        let opened = if is_new { self.disk.create(path) } else { self.disk.open(path, true) };
+        let is_new = !files::exists(disk, path)?;
+        let opened = if is_new { disk.create(path) } else { disk.open(path, true) };
         match opened.map_err(StoreError::io(path, "open")).and_then(write) {
             // A file that is cut off, or on a file system that copies on write, needs space too. An older record must not stay.
-            Err(StoreError::NoSpace { .. }) => files::remove_durably(&self.disk, path).map(|_| None),
-            Ok(written) if is_new => {
-                files::sync_dir(&self.disk, path.parent().unwrap_or(path)).map(|()| written)
-            }
+            Err(StoreError::NoSpace { .. }) => files::remove_durably(disk, path).map(|_| None),
+            Ok(written) if is_new => files::sync_dir(disk, path.parent().unwrap_or(path)).map(|()| written),
             other => other,
         }
     }

@@ -171,20 +171,6 @@ impl Promises {
     }
 }
 
-/// The record of a store, and its first copy for the writes after each fsync.
-pub(crate) struct PromiseWriter<F> {
-    /// `None` before a recovery, and with `forceSync=no`, which promises nothing.
-    pub(crate) promises: Option<Promises>,
-    /// With the identity of the file.
-    pub(crate) first: Option<(F, i64)>,
-}
-
-impl<F> PromiseWriter<F> {
-    pub(crate) const fn of(promises: Option<Promises>) -> Self {
-        Self { promises, first: None }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -20,6 +20,7 @@ use crate::names::{ACCEPTED_EPOCH, CURRENT_EPOCH};
 use crate::record::epoch_file::{EpochFile, describe, read_epoch};
 use crate::record::promises::Promises;
 use crate::repair::Repair;
+use crate::state::Epochs;
 use crate::store::Store;
 
 /// Values to go on with, and the files to write for them, in this order.
@@ -63,7 +64,7 @@ impl<D: Disk> Store<D> {
         }
         let accepted = read_epoch(&self.disk, self.layout.in_snap_dir(ACCEPTED_EPOCH))?;
         let current = read_epoch(&self.disk, self.layout.in_snap_dir(CURRENT_EPOCH))?;
-        judge(accepted, current, last.epoch(), self.has_history).map_err(|(name, what)| {
+        judge(accepted, current, last.epoch(), self.beginning.has_history()).map_err(|(name, what)| {
             StoreError::incomplete(
                 &self.layout.in_snap_dir(name),
                 format!("{what}. Put the file back as it was"),
@@ -72,8 +73,7 @@ impl<D: Disk> Store<D> {
     }
 
     pub(crate) fn adopt_epochs(&mut self, &Judged { accepted, current, .. }: &Judged) {
-        assert!(accepted >= current, "accepted epoch {accepted} with current {current}");
-        (self.accepted, self.current) = (accepted, current);
+        self.epochs = Epochs::found(accepted, current);
     }
 
     /// Write the record of promises first. After a failed fsync, the one that was read may not be durable, and no epoch file may be

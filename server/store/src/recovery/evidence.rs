@@ -17,7 +17,8 @@ use crate::log::reader::LogReader;
 use crate::names::{ACCEPTED_EPOCH, CLEAN, CURRENT_EPOCH, Named, RESYNC};
 use crate::record::epoch_file::{EpochFile, read_epoch};
 use crate::record::promise_files::{self, Found};
-use crate::record::promises::{Promises, Stage};
+use crate::record::promises::Stage;
+use crate::refill::damaged::Damaged;
 use crate::snapshot::reader::{NullSink, load_snapshot};
 use crate::store::Store;
 
@@ -133,20 +134,25 @@ impl<D: Disk> Store<D> {
 
     /// What is known of the damage after a recovery was refused. `None` if the cause may be a wrong setting.
     pub fn damage(&self) -> Option<Damage> {
-        self.damage.as_ref().map(|(damage, _)| damage.clone())
+        self.damaged.as_ref().map(|damaged| damaged.damage().clone())
     }
 
     /// Returns the damage, and the record that the member keeps when it sets its data aside or refills it.
-    pub(crate) fn assess_damage(&self) -> Option<(Damage, Option<Promises>)> {
+    pub(crate) fn assess_damage(&self) -> Option<Damaged<D>> {
         log_volume::check(&self.disk, &self.layout).ok()?;
         let (evidence, fence) = (self.read_evidence().ok()?, self.read_fence().ok()?.map(Into::into));
-        let damage = Damage { claim: Claim::Unknown, committed: Zxid::ZERO, fence, diverged: self.diverged };
-        let Some((claim, promises)) = evidence.debt(self.last_intact().ok()) else {
-            return (self.diverged || matches!(evidence.record, Record::Unreadable))
-                .then_some((damage, None));
+        let damage = Damage {
+            claim: Claim::Unknown,
+            committed: Zxid::ZERO,
+            fence,
+            diverged: self.health.has_diverged(),
         };
-        let (committed, diverged) = (promises.committed, self.diverged || promises.diverged);
-        Some((Damage { claim, committed, diverged, ..damage }, Some(promises)))
+        let Some((claim, promises)) = evidence.debt(self.last_intact().ok()) else {
+            return (self.health.has_diverged() || matches!(evidence.record, Record::Unreadable))
+                .then(|| Damaged::new(damage, None));
+        };
+        let (committed, diverged) = (promises.committed, self.health.has_diverged() || promises.diverged);
+        Some(Damaged::new(Damage { claim, committed, diverged, ..damage }, Some(promises)))
     }
 
     /// The highest zxid of a snapshot or of an intact record, also behind damage.

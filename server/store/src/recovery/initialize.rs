@@ -55,18 +55,9 @@ impl<D: Disk> Store<D> {
             self.write_mark(&self.layout.initialize(), "")?;
             files::remove_durably(&self.disk, &path)?;
         }
-        self.initialize = files::exists(&self.disk, &self.layout.initialize())?;
-        let trusted = (self.initialize || self.cfg.autocreate) && !resync;
-        self.drop_initialize()?;
-        Ok(!self.has_history && !trusted)
-    }
-
-    /// Removes the file once history is durable: from then on an empty directory is a lost one.
-    pub(crate) fn drop_initialize(&mut self) -> Result<(), StoreError> {
-        if self.initialize && self.has_history {
-            files::remove_durably(&self.disk, &self.layout.initialize())?;
-            self.initialize = false;
-        }
-        Ok(())
+        let is_marked = self.beginning.find_initialize(&self.disk, &self.layout)?;
+        let trusted = (is_marked || self.cfg.autocreate) && !resync;
+        self.beginning.drop_initialize(&self.disk, &self.layout)?;
+        Ok(!self.beginning.has_history() && !trusted)
     }
 }

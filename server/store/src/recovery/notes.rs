@@ -8,7 +8,7 @@ use super::judge::Fault;
 use crate::disk::Disk;
 use crate::error::StoreError;
 use crate::files::{self, Marker};
-use crate::names::{self, CLEAN, COMMITTED, ORIGIN};
+use crate::names::{self, CLEAN, COMMITTED};
 use crate::repair::Repair;
 use crate::store::Store;
 
@@ -16,7 +16,7 @@ impl<D: Disk> Store<D> {
     /// Refuses a history that ends before a transaction that this process has made durable. With it, the member could
     /// help to elect a leader that lacks acknowledged writes.
     pub(crate) fn check_nothing_lost(&mut self, last_logged: Zxid) -> Result<(), StoreError> {
-        let durable = self.last_durable;
+        let durable = self.end.durable();
         if last_logged >= durable {
             return Ok(());
         }
@@ -29,9 +29,7 @@ impl<D: Disk> Store<D> {
         &mut self,
         repairs: &mut Vec<Repair>,
     ) -> Result<Option<Zxid>, StoreError> {
-        let marker = files::read_marker(&self.disk, self.layout.in_snap_dir(CLEAN))?;
-        self.clean_marker = !matches!(marker, Marker::Absent);
-        Ok(match marker {
+        Ok(match self.notes.read_clean(&self.disk, &self.layout)? {
             Marker::Absent => None,
             Marker::At(zxid) => Some(zxid),
             Marker::Unreadable { path, content } => {
@@ -41,18 +39,13 @@ impl<D: Disk> Store<D> {
         })
     }
 
-    pub(crate) fn read_notes(&mut self) {
-        let read = |name| Some((name, files::read_small(&self.disk, &self.layout.in_snap_dir(name)).ok()??));
-        self.notes = [COMMITTED, ORIGIN].into_iter().filter_map(read).collect();
-    }
-
     /// Writes the marks `committed` and `origin` again if they have changed or are gone. Returns those files.
     ///
     /// # Errors
     /// As [`Store::write_accepted_epoch`].
     pub fn renew_damaged_marks(&mut self) -> Result<Vec<PathBuf>, StoreError> {
         let mut renewed = Vec::new();
-        for (name, text) in self.ready().map(|()| self.notes.clone()).unwrap_or_default() {
+        for (name, text) in self.health.ready().map(|()| self.notes.expected()).unwrap_or_default() {
             let path = self.layout.in_snap_dir(name);
             if files::read_small(&self.disk, &path).ok().flatten().as_ref() != Some(&text) {
                 self.write_mark(&path, &text)?;
@@ -67,7 +60,7 @@ impl<D: Disk> Store<D> {
         let note = files::read_small(&self.disk, &self.layout.in_snap_dir(COMMITTED))?.unwrap_or_default();
         let (first, second) = note.trim().split_once(' ').unwrap_or((note.trim(), note.trim()));
         let noted = names::parse_hex(first).filter(|zxid| first == second && *zxid <= last_logged);
-        let recorded = self.record.promises.as_ref().map(|promises| promises.committed.min(last_logged));
+        let recorded = self.record.promises().map(|promises| promises.committed.min(last_logged));
         Ok(noted.max(recorded).unwrap_or_default())
     }
 }

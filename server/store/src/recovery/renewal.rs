@@ -51,17 +51,17 @@ impl<D: Disk> Store<D> {
         }
         // A power cut or another server may have left some out.
         epoch_ends.iter().for_each(|end| promises.add_epoch_end(*end));
-        let generation = self.record.promises.as_ref().map_or(0, |earlier| earlier.generation);
+        let generation = self.record.promises().map_or(0, |earlier| earlier.generation);
         // A resync may have taken the record away. A first copy from before it must not outrank the new second one.
         let generation = generation.max(resync.map_or(0, |resync| resync.since_ms));
         self.begin_promises(Promises {
             generation,
-            accepted: self.accepted,
-            current: self.current,
+            accepted: self.epochs.accepted(),
+            current: self.epochs.current(),
             ..promises
         })?;
         if unsure.is_some() {
-            self.drop_clean_marker()?;
+            self.notes.drop_clean(&self.disk, &self.layout)?;
         }
         // A full disk has no room for a missing copy.
         let lost = record.as_ref().and_then(|found| found.lost.clone());
@@ -75,14 +75,14 @@ impl<D: Disk> Store<D> {
     /// # Errors
     /// As [`Store::sync`].
     pub fn confirm_history(&mut self, current: Epoch) -> Result<(), StoreError> {
-        self.ready()?;
-        let last = self.last_durable;
+        self.health.ready()?;
+        let last = self.end.durable();
         let written = self.promise(|promises| {
             promises.run_from(last);
             promises.current = current;
         });
         let written = written.and_then(|()| self.write_epoch(CURRENT_EPOCH, current));
-        self.fail_on_error(written).map(|()| self.current = current)
+        self.fail_on_error(written).map(|()| self.epochs.confirm(current))
     }
 
     /// Stores that other members have shown this one's tree to be wrong. Each recovery refuses the files from now on.
@@ -90,8 +90,8 @@ impl<D: Disk> Store<D> {
     /// # Errors
     /// As [`Store::sync`].
     pub fn mark_diverged(&mut self) -> Result<(), StoreError> {
-        self.ready()?;
-        self.diverged = true;
+        self.health.ready()?;
+        self.health.diverge();
         let written = self.promise(|promises| promises.diverged = true);
         self.fail_on_error(written)
     }

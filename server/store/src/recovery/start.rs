@@ -24,15 +24,15 @@ use crate::log::reader::HEADER_LEN;
 use crate::log::replay::LogReplay;
 use crate::names::{self, Layout, Named, ORIGIN};
 use crate::record::lineage;
-use crate::record::promise_files;
-use crate::record::promises::PromiseWriter;
+use crate::record::promise_files::{self, PromiseWriter};
 use crate::recovery::earlier_digest::{changes_nothing, earlier_digest};
 use crate::recovery::evidence::Accepted;
 use crate::recovery::judge::Fault;
 use crate::recovery::log_volume;
 use crate::repair::Repair;
 use crate::snapshot::reader::{NullSink, load_within};
-use crate::store::{State, Store};
+use crate::state::{HistoryEnd, Inherited};
+use crate::store::Store;
 
 /// Snapshots that are tried before giving up (upstream's number).
 const MAX_SNAPSHOTS_TRIED: usize = 100;
@@ -141,27 +141,16 @@ impl<D: Disk> Store<D> {
         new_sink: impl FnMut() -> S,
         open: impl FnMut(S, Option<(Zxid, SnapshotTail)>) -> Result<L, String>,
     ) -> Result<Recovered<L::Database>, StoreError> {
-        if let State::Dead { why } = &self.state {
-            return Err(StoreError::Dead { why: why.clone() });
-        }
-        self.state = State::Closed;
-        self.generation += 1;
+        self.health.begin_recovery()?;
+        self.snapshots.begin_recovery();
         self.log.reset();
-        self.verified.clear();
-        self.rejected.clear();
-        (self.record, self.damage) = (PromiseWriter::of(None), None);
-        (self.refiller, self.is_mended) = (None, false);
+        (self.record, self.damaged) = (PromiseWriter::of(None), None);
         let recovered = self.recover_closed(unapplied, new_sink, open);
-        let recovered = self.fail_on_error(recovered).inspect_err(|error| {
-            if error.is_about_data() {
-                self.state = State::Unusable { why: error.to_string(), may_be_damage: error.may_be_damage() };
-            }
+        self.health.end_recovery(recovered).inspect_err(|error| {
             if error.may_be_damage() {
-                self.damage = self.assess_damage();
+                self.damaged = self.assess_damage();
             }
-        })?;
-        self.state = State::Ready;
-        Ok(recovered)
+        })
     }
 
     fn recover_closed<S: SnapshotSink, L: LogSink>(
@@ -203,12 +192,10 @@ impl<D: Disk> Store<D> {
         let standing = unsure.map_or_else(|| renew(self, &mut repairs), Ok)?;
         self.repair_epochs(accepted.epochs, &mut repairs)?;
         let fence = self.read_fence()?;
-        self.read_notes();
+        self.notes.read_texts(&self.disk, &self.layout);
         self.ensure_reserve();
         log_volume::mark(&self.disk, &self.layout)?;
-        (self.last_appended, self.last_durable) = (last_logged, last_logged);
-        self.tail = history.walked.tail;
-        self.appended_tail.clone_from(&self.tail);
+        self.end = HistoryEnd::at(last_logged, history.walked.tail);
         Ok(Recovered {
             image: history.image,
             snapshot_zxid: history.snapshot.map(|(zxid, _)| zxid),
@@ -216,13 +203,13 @@ impl<D: Disk> Store<D> {
             tail: history.tail,
             last_logged,
             committed: self.read_committed(last_logged)?,
-            accepted: self.accepted,
-            current: self.current,
+            accepted: self.epochs.accepted(),
+            current: self.epochs.current(),
             history: standing,
             quarantined: resync.as_ref().map(|resync| self.quarantined(resync)).unwrap_or_default(),
             lineage: lineage::read(&self.disk, &self.layout),
-            is_refilled: self.record.promises.as_ref().is_some_and(|promises| promises.refilled),
-            is_copy: self.record.promises.as_ref().is_some_and(|promises| promises.copy)
+            is_refilled: self.record.promises().is_some_and(|promises| promises.refilled),
+            is_copy: self.record.promises().is_some_and(|promises| promises.copy)
                 || files::exists(&self.disk, &self.layout.in_snap_dir(names::COPIED))?,
             fence,
             resync,
@@ -248,7 +235,7 @@ impl<D: Disk> Store<D> {
         let evidence = self.read_evidence()?;
         let read = self.read_history(unapplied, new_sink, open)?;
         self.check_nothing_lost(read.walked.last)?;
-        self.has_history = read.snapshot.is_some() || read.walked.first.is_some();
+        self.beginning.files_read(read.snapshot.is_some() || read.walked.first.is_some());
         let accepted =
             self.accept(evidence, read.snapshot.map_or(Zxid::ZERO, |(zxid, _)| zxid), &read.walked)?;
         Ok((read, accepted))
@@ -264,7 +251,7 @@ impl<D: Disk> Store<D> {
     fn prepare_directories(&mut self) -> Result<Option<Resync>, StoreError> {
         self.drop_stale_initialize()?;
         let resync = self.set_aside()?;
-        if self.diverged {
+        if self.health.has_diverged() {
             return Err(StoreError::incomplete(&self.layout.snap_dir, Fault::Diverged.to_string()));
         }
         self.check_directories().map(|()| resync)
@@ -272,7 +259,7 @@ impl<D: Disk> Store<D> {
 
     fn reject_snapshots(&mut self, skipped: Vec<Skipped>, repairs: &mut Vec<Repair>) {
         for (named, _, why) in skipped {
-            self.rejected.insert(named.path.clone());
+            self.snapshots.reject(named.path.clone());
             repairs.push(Repair::SnapshotSkipped { file: named.path, why });
         }
     }
@@ -285,11 +272,11 @@ impl<D: Disk> Store<D> {
         for (dir, parent) in [snaps].into_iter().chain(logs) {
             self.disk.create_dir_all(dir).map_err(StoreError::io(dir, "create"))?;
             files::sync_dir(&self.disk, dir)?;
-            if !self.directories_durable {
+            if self.inherited == Inherited::Unsynced {
                 files::sync_dir(&self.disk, parent)?;
             }
         }
-        self.directories_durable = true;
+        self.inherited = self.inherited.max(Inherited::DirectoriesSynced);
         if self.layout.split() {
             check_not_mixed(&self.disk, &self.layout)?;
         }
@@ -313,7 +300,7 @@ impl<D: Disk> Store<D> {
                     skipped.push((named, offset, what));
                     continue;
                 }
-                Err(error) if self.read_errors.is_lasting(&error) => {
+                Err(error) if self.health.is_lasting(&error) => {
                     skipped.push((named, 0, error.to_string()));
                     continue;
                 }
@@ -329,7 +316,7 @@ impl<D: Disk> Store<D> {
                     match sink.finish(&tail) {
                         Err(why) => why,
                         Ok(image) => {
-                            self.verified.insert(named.path);
+                            self.snapshots.accept(named.path);
                             let log_took = began.elapsed();
                             return Ok(Read {
                                 image,
@@ -344,7 +331,7 @@ impl<D: Disk> Store<D> {
                     }
                 }
             };
-            self.rejected.insert(named.path.clone());
+            self.snapshots.reject(named.path.clone());
             skipped.push((named, 0, why));
         }
         let began = Instant::now();
@@ -382,7 +369,7 @@ impl<D: Disk> Store<D> {
             has_changed |= !changes_nothing(&txn);
             sink.txn(txn);
         });
-        let epoch_ends = self.record.promises.as_ref().map_or(&[][..], |record| &record.epoch_ends);
+        let epoch_ends = self.record.epoch_ends();
         if let (Ok(_), Some(snapshot)) = (&read, after)
             && !has_changed
             && let Some(earlier) = earlier_digest(&self.disk, &self.cfg, logs, snapshot, epoch_ends)
@@ -438,7 +425,7 @@ impl<D: Disk> Store<D> {
 
     /// The error for a snapshot that is needed and cannot be used. If its checksums fit, it is not corrupt.
     fn unusable_snapshot(&self, named: &Named, offset: u64, what: String) -> StoreError {
-        if !self.rejected.contains(&named.path) {
+        if !self.snapshots.is_rejected(&named.path) {
             return StoreError::corrupt(&named.path, offset, what);
         }
         let remedy = "A snapshot that a Java server wrote during writes needs the log after it: put that into dataLogDir";
@@ -459,7 +446,7 @@ impl<D: Disk> Store<D> {
     /// the next process reads them, and its own fsync succeeds without them. So the first recovery of a process writes anew
     /// whatever an fsync may have failed to write. An orderly stop proves that there is no such thing.
     fn make_durable(&mut self, walked: &Walked, clean: Option<Zxid>) -> Result<(), StoreError> {
-        let proven = self.tails_durable || clean == Some(walked.last);
+        let proven = self.inherited == Inherited::Durable || clean == Some(walked.last);
         let removed = |log: &FilledLog| log.end == HEADER_LEN as u64;
         for log in walked.files.iter().filter(|log| !removed(log)) {
             let mut file = self.open_log(&log.file)?;
@@ -468,7 +455,7 @@ impl<D: Disk> Store<D> {
             }
             file.sync().map_err(StoreError::sync(&log.file))?;
         }
-        self.tails_durable = true;
+        self.inherited = Inherited::Durable;
         Ok(())
     }
 

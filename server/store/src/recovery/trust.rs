@@ -17,8 +17,9 @@ use crate::names::{
 };
 use crate::record::epoch_file::EpochFile;
 use crate::record::promises::Promises;
+use crate::refill::damaged::Damaged;
 use crate::snapshot::reader::{NullSink, load_within};
-use crate::store::{State, Store};
+use crate::store::Store;
 
 /// The longest history that loads.
 struct Intact {
@@ -37,10 +38,10 @@ impl<D: Disk> Store<D> {
     /// # Errors
     /// As [`Store::sync`].
     pub fn trust(&mut self, now_ms: i64) -> Result<Result<Trusted, String>, StoreError> {
-        if let State::Unusable { why, may_be_damage: false } = &self.state {
+        if let Some(why) = self.health.refusal_without_damage() {
             return Ok(Err(format!("no data is known to be lost, so correct the cause: {why}")));
         }
-        self.ready_for_marks()?;
+        self.health.ready_for_marks()?;
         match self.keep_intact(now_ms) {
             Err(error) if error.is_about_data() => Ok(Err(error.to_string())),
             done => self.fail_on_error(done).map(Ok),
@@ -48,26 +49,26 @@ impl<D: Disk> Store<D> {
     }
 
     fn keep_intact(&mut self, now_ms: i64) -> Result<Trusted, StoreError> {
-        self.refiller = None;
+        drop(self.damaged.as_mut().and_then(Damaged::take_refiller));
         files::remove_durably(&self.disk, &self.layout.refill_tmp())?;
         self.undo_resync()?;
         let (evidence, seen) = (self.read_evidence()?, self.last_intact()?);
-        let record = self.record.promises.clone().unwrap_or_default();
+        let record = self.record.promises().cloned().unwrap_or_default();
         let intact = self.find_intact(&record.epoch_ends, seen)?;
         let (last, is_empty) = (intact.last, intact.snapshot.is_none() && intact.end.is_none());
-        if is_empty && intact.has_rest && !(self.cfg.asks_voters && self.record.promises.is_some()) {
+        if is_empty && intact.has_rest && !(self.cfg.asks_voters && self.record.promises().is_some()) {
             let what = format!(
                 "no snapshot can be loaded, so the server would start empty. To replace the data: {REPLACE}"
             );
             return Err(StoreError::refused(&self.layout.snap_dir, what));
         }
-        self.last_durable = self.last_durable.max(seen);
+        self.end.require(self.end.durable().max(seen));
         let kept = intact.has_rest.then(|| self.free_name(KEPT, now_ms)).transpose()?;
         if let Some(name) = &kept {
             self.keep_as(name, "the files before `zk-server trust` cut them")?;
             self.cut_rest(&intact)?;
         }
-        let logged = evidence.logged().max(self.last_durable);
+        let logged = evidence.logged().max(self.end.durable());
         // With the epoch that it had, the member would outrank a voter that has more.
         let current = last.epoch();
         let accepted = evidence
@@ -91,18 +92,20 @@ impl<D: Disk> Store<D> {
             self.write_reserved(&self.layout.initialize(), "")?;
         }
         files::remove_durably(&self.disk, &self.layout.data_root.join(RESYNC))?;
-        (self.last_durable, self.diverged, self.damage) = (last, false, None);
+        self.end.require(last);
+        self.health.trust();
+        self.damaged = None;
         Ok(Trusted { last, logged, kept })
     }
 
     /// `seen` is the highest zxid in any file.
     fn find_intact(&self, epoch_ends: &[Zxid], seen: Zxid) -> Result<Intact, StoreError> {
         let Self { disk, layout, cfg, .. } = self;
-        let is_damage = |error: &StoreError| error.may_be_damage() || self.read_errors.is_lasting(error);
+        let is_damage = |error: &StoreError| error.may_be_damage() || self.health.is_lasting(error);
         let mut intact = Intact { snapshot: None, last: Zxid::ZERO, end: None, has_rest: false };
         for named in files::list_snapshots(disk, layout)? {
             match load_within(disk, &named.path, cfg.max_record, &mut NullSink) {
-                Ok(_) if !self.rejected.contains(&named.path) => {
+                Ok(_) if !self.snapshots.is_rejected(&named.path) => {
                     (intact.snapshot, intact.last) = (Some(named.zxid), named.zxid);
                     break;
                 }

@@ -1,13 +1,14 @@
 //! Refills damaged logs with the transactions of other members, until the history is the one that the member has promised.
 
 use zk_jute::Zxid;
-use zk_jute::damage::{Gap, Offer, Refill};
+use zk_jute::damage::{Offer, Refill};
 
 use crate::disk::Disk;
 use crate::error::StoreError;
 use crate::files::{self, Marker};
 use crate::names::{INSTALLING, ORIGIN};
 use crate::record::promises::Promises;
+use crate::refill::damaged::Damaged;
 use crate::refill::refiller::Refiller;
 use crate::snapshot::reader::{NullSink, load_within};
 use crate::store::Store;
@@ -21,9 +22,7 @@ impl<D: Disk> Store<D> {
     /// Only [`StoreError::SyncFailed`].
     pub fn refill(&mut self, offer: Option<&Offer>) -> Result<Refill, StoreError> {
         match self.advance_refill(offer) {
-            Ok(Some(gap)) => Ok(Refill::Lacks(gap)),
-            Ok(None) if self.is_mended => Ok(Refill::Done),
-            Ok(None) => Ok(Refill::Failed("the logs lack nothing".to_owned())),
+            Ok(refill) => Ok(refill),
             Err(error @ StoreError::SyncFailed { .. }) => self.fail_on_error(Err(error)),
             Err(error) => {
                 // Best effort: a full disk gets its space back, and a recovery removes the file too.
@@ -33,20 +32,17 @@ impl<D: Disk> Store<D> {
         }
     }
 
-    fn advance_refill(&mut self, offer: Option<&Offer>) -> Result<Option<Gap>, StoreError> {
-        let mut refiller = match self.refiller.take() {
+    fn advance_refill(&mut self, offer: Option<&Offer>) -> Result<Refill, StoreError> {
+        let refiller = match self.damaged.as_mut().and_then(Damaged::take_refiller) {
             Some(refiller) => refiller,
             None => self.begin_refill()?,
         };
-        let gap = offer.map_or(Ok(()), |offer| refiller.take(offer)).and_then(|()| refiller.advance());
-        self.is_mended |= refiller.has_replaced;
-        self.refiller = matches!(gap, Ok(Some(_))).then_some(refiller);
-        gap
+        self.damaged.as_mut().expect("a refill begins only with damage").refill(refiller, offer)
     }
 
     fn begin_refill(&mut self) -> Result<Refiller<D>, StoreError> {
         let dir = self.layout.snap_dir.clone();
-        let owed = self.damage.as_ref().and_then(|(_, owed)| owed.clone());
+        let owed = self.damaged.as_ref().and_then(Damaged::owed);
         let is_installing = files::exists(&self.disk, &self.layout.in_snap_dir(INSTALLING))?;
         let Some(owed) = owed.filter(|_| !is_installing) else {
             return Err(StoreError::refused(&dir, "it is not known where the history ends"));
@@ -58,7 +54,7 @@ impl<D: Disk> Store<D> {
             ));
         }
         let mut snapshots = files::list_snapshots(&self.disk, &self.layout)?;
-        snapshots.retain(|named| !self.rejected.contains(&named.path));
+        snapshots.retain(|named| !self.snapshots.is_rejected(&named.path));
         let intact = snapshots
             .iter()
             .find(|named| load_within(&self.disk, &named.path, self.cfg.max_record, &mut NullSink).is_ok());

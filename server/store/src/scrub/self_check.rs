@@ -15,7 +15,7 @@ use crate::log::chain::{self, Seen, TornTail};
 use crate::log::dump::{LogFileEnd, dump_log};
 use crate::log::reader::{LogReader, Next, Opened};
 use crate::log::tail::LogTail;
-use crate::names::{ACCEPTED_EPOCH, CURRENT_EPOCH, Layout, Named, parse_snapshot};
+use crate::names::{ACCEPTED_EPOCH, CURRENT_EPOCH, Layout, Named, parse_snapshot, snapshot_zxid};
 use crate::purge::MIN_RETAIN;
 use crate::record::epoch_file::{EpochFile, read_epoch};
 use crate::recovery::judge::{Loaded, LogEnd};
@@ -43,23 +43,19 @@ pub struct Claims {
 impl<D: Disk> Store<D> {
     /// What this member relies on now; `None` if the directory must be read first.
     pub fn claims(&self) -> Option<Claims> {
-        self.ready().ok()?;
+        self.health.ready().ok()?;
         Some(Claims {
             layout: self.layout.clone(),
-            generation: self.generation,
-            durable: self.last_durable,
-            epoch_ends: self.record.promises.iter().flat_map(|record| &record.epoch_ends).copied().collect(),
-            accepted: self.accepted,
-            current: self.current,
-            tail: self.tail.clone(),
-            snapshot: self.verified.iter().max_by_key(|path| zxid_of(path)).cloned(),
+            generation: self.snapshots.generation(),
+            durable: self.end.durable(),
+            epoch_ends: self.record.epoch_ends().to_vec(),
+            accepted: self.epochs.accepted(),
+            current: self.epochs.current(),
+            tail: self.end.durable_tail(),
+            snapshot: self.snapshots.newest_verified(),
             max_record: self.cfg.max_record,
         })
     }
-}
-
-fn zxid_of(snapshot: &Path) -> Option<Zxid> {
-    Some(parse_snapshot(snapshot.file_name()?.to_str()?)?.0)
 }
 
 impl Claims {
@@ -77,7 +73,7 @@ impl Claims {
     /// Reads the older snapshots that each purge keeps, and their logs. A start needs them if it finds the newest snapshot
     /// damaged. Returns what is damaged. [`crate::Fallback`] finds a file that is missing or ends early.
     pub fn scrub_older<D: Disk>(&self, disk: &D) -> Vec<String> {
-        let Some(newest) = self.snapshot.as_deref().and_then(zxid_of) else { return Vec::new() };
+        let Some(newest) = self.snapshot.as_deref().and_then(snapshot_zxid) else { return Vec::new() };
         let mut snapshots = files::list_snapshots(disk, &self.layout).unwrap_or_default();
         snapshots.retain(|snapshot| snapshot.zxid < newest);
         snapshots.truncate(MIN_RETAIN - 1);
@@ -107,7 +103,7 @@ impl Claims {
         if let Some(snapshot) = &self.snapshot {
             load_within(disk, snapshot, self.max_record, &mut NullSink)?;
         }
-        let after = self.snapshot.as_deref().and_then(zxid_of);
+        let after = self.snapshot.as_deref().and_then(snapshot_zxid);
         let logs = files::list_logs(disk, &self.layout)?;
         let logs = chain::needed_after(&logs, after.unwrap_or(Zxid::ZERO));
         let logs = &logs[..logs.partition_point(|log| log.zxid <= self.durable)];

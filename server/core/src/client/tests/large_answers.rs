@@ -57,7 +57,9 @@ fn large_reads() -> Vec<(Request, OpCode)> {
 /// A connection whose request is in its input.
 fn asking(member: &Rig, (request, op): &(Request, OpCode)) -> Rig {
     let mut rig = member.beside();
-    rig.conn.speaks_keeper = op.is_keepers();
+    if op.is_keepers() {
+        rig.conn.wire.switch_to_keeper();
+    }
     let packet = Writer::build(|w| {
         RequestHeader { xid: 1, op: request.op() as i32 }.encode(w);
         request.encode(w);

@@ -39,7 +39,7 @@ fn a_login_with_sasl_gives_an_identity_and_a_failed_one_ends_the_connection() {
     let mut rig = Rig::connected_with(super_user);
     let (err, token) = rig.login("secret");
     assert!(err == 0 && token.is_some_and(|token| token.starts_with(b"rspauth=")));
-    let schemes: Vec<_> = rig.conn.ids.iter().map(|id| id.scheme.to_string()).collect();
+    let schemes: Vec<_> = rig.conn.ids().iter().map(|id| id.scheme.to_string()).collect();
     assert_eq!(schemes, ["ip", "sasl", "super"]);
 
     let mut rig = Rig::connected();
@@ -51,7 +51,7 @@ fn a_login_with_sasl_gives_an_identity_and_a_failed_one_ends_the_connection() {
 fn who_fails_to_log_in_goes_on_only_where_that_is_allowed_and_no_login_is_asked_for() {
     let mut rig = Rig::connected_with(|config| config.rules.allow_sasl_failed = true);
     assert_eq!(rig.login("wrong"), (0, None));
-    assert_eq!((rig.conn.closing(), rig.conn.ids.len()), (None, 1));
+    assert_eq!((rig.conn.closing(), rig.conn.ids().len()), (None, 1));
     let mut rig = Rig::connected_with(|config| {
         config.rules.allow_sasl_failed = true;
         config.rules.required_schemes = vec!["sasl".into()];
@@ -65,7 +65,7 @@ fn the_subject_of_a_certificate_is_an_identity_and_may_be_the_super_user() {
     let rules = Rules { x509_super_user: Some("CN=root".into()), ..Rules::default() };
     let mut rig = Rig::new();
     rig.conn.introduce(certificate_ids("CN=root", &rules)).expect("short");
-    let ids: Vec<_> = rig.conn.ids.iter().map(|id| format!("{}:{}", id.scheme, id.id)).collect();
+    let ids: Vec<_> = rig.conn.ids().iter().map(|id| format!("{}:{}", id.scheme, id.id)).collect();
     assert_eq!(ids, ["ip:10.0.0.1", "super:CN=root", "x509:CN=root"]);
     let long = "x".repeat(1 << 20);
     assert!(rig.conn.introduce(certificate_ids(&long, &rules)).is_err());

@@ -19,7 +19,7 @@ fn packet(request: &Request) -> Bytes {
 fn with_long_read() -> (Rig, Box<LongWork>) {
     let mut rig = Rig::connected();
     rig.shared.set_extensions(crate::shared::Extensions::Announced);
-    rig.conn.speaks_keeper = true;
+    rig.conn.wire.switch_to_keeper();
     ["/before", "/after"].into_iter().for_each(|path| _ = rig.create(path));
     rig.send(1, &get("/before", true));
     rig.output();

@@ -1,0 +1,47 @@
+//! Whether a history has begun. The file `initialize` must not outlive that.
+
+use crate::disk::Disk;
+use crate::error::StoreError;
+use crate::files;
+use crate::names::Layout;
+
+#[derive(Debug, Default)]
+pub(crate) struct Beginning {
+    has_history: bool,
+    /// The file `initialize` is on disk.
+    initialize: bool,
+}
+
+impl Beginning {
+    /// True if a snapshot or a log exists.
+    pub(crate) const fn has_history(&self) -> bool {
+        self.has_history
+    }
+
+    pub(crate) const fn files_read(&mut self, has_history: bool) {
+        self.has_history = has_history;
+    }
+
+    pub(crate) const fn history_written(&mut self) {
+        self.has_history = true;
+    }
+
+    pub(crate) const fn initialize_written(&mut self) {
+        self.initialize = true;
+    }
+
+    /// True if the file exists.
+    pub(crate) fn find_initialize(&mut self, disk: &impl Disk, layout: &Layout) -> Result<bool, StoreError> {
+        self.initialize = files::exists(disk, &layout.initialize())?;
+        Ok(self.initialize)
+    }
+
+    /// Removes the file once history is durable: from then on an empty directory is a lost one.
+    pub(crate) fn drop_initialize(&mut self, disk: &impl Disk, layout: &Layout) -> Result<(), StoreError> {
+        if self.initialize && self.has_history {
+            files::remove_durably(disk, &layout.initialize())?;
+            self.initialize = false;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,109 @@
+//! Whether the store may be used.
+
+use crate::error::StoreError;
+use crate::read_errors::ReadErrors;
+
+#[derive(Debug, Default)]
+enum State {
+    /// Not recovered yet.
+    #[default]
+    Closed,
+    Ready,
+    /// The last recovery found data that cannot be used, and changed nothing. An operator's marks are taken, nothing else.
+    Unusable {
+        why: String,
+        may_be_damage: bool,
+    },
+    /// A change failed half way: memory and disk may differ until the next recovery.
+    Failed {
+        why: String,
+    },
+    /// An fsync failed: nothing this process reads back proves anything about the disk.
+    Dead {
+        why: String,
+    },
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Health {
+    state: State,
+    read_errors: ReadErrors,
+    /// This process has called [`crate::Store::mark_diverged`]. With `forceSync=no`, no record says so.
+    diverged: bool,
+}
+
+impl Health {
+    pub(crate) fn ready(&self) -> Result<(), StoreError> {
+        let why = match &self.state {
+            State::Ready => return Ok(()),
+            State::Closed => "it was not recovered yet",
+            State::Unusable { why, .. } | State::Failed { why } => why,
+            State::Dead { why } => return Err(StoreError::Dead { why: why.clone() }),
+        };
+        Err(StoreError::OutOfUse { why: why.to_owned() })
+    }
+
+    /// As [`Self::ready`], for marks that say what is to become of the data: those need not be able to be read.
+    pub(crate) fn ready_for_marks(&self) -> Result<(), StoreError> {
+        if matches!(self.state, State::Unusable { .. }) { Ok(()) } else { self.ready() }
+    }
+
+    /// Why the last recovery has refused the files, if damage cannot be the cause.
+    pub(crate) fn refusal_without_damage(&self) -> Option<&str> {
+        if let State::Unusable { why, may_be_damage: false } = &self.state { Some(why) } else { None }
+    }
+
+    /// Takes the store out of use, and returns the error to report.
+    pub(crate) fn fail(&mut self, error: StoreError) -> StoreError {
+        let error = self.read_errors.count(error);
+        let why = error.to_string();
+        self.state = match error {
+            StoreError::SyncFailed { .. } => State::Dead { why },
+            _ => State::Failed { why },
+        };
+        error
+    }
+
+    pub(crate) fn begin_recovery(&mut self) -> Result<(), StoreError> {
+        if let State::Dead { why } = &self.state {
+            return Err(StoreError::Dead { why: why.clone() });
+        }
+        self.state = State::Closed;
+        Ok(())
+    }
+
+    pub(crate) fn end_recovery<T>(&mut self, result: Result<T, StoreError>) -> Result<T, StoreError> {
+        let result = result.map_err(|error| self.fail(error));
+        match &result {
+            Ok(_) => self.state = State::Ready,
+            Err(error) if error.is_about_data() => {
+                self.state = State::Unusable { why: error.to_string(), may_be_damage: error.may_be_damage() };
+            }
+            Err(_) => {}
+        }
+        result
+    }
+
+    /// See [`ReadErrors::is_lasting`].
+    pub(crate) fn is_lasting(&self, error: &StoreError) -> bool {
+        self.read_errors.is_lasting(error)
+    }
+
+    pub(crate) const fn has_diverged(&self) -> bool {
+        self.diverged
+    }
+
+    pub(crate) const fn diverge(&mut self) {
+        self.diverged = true;
+    }
+
+    /// A person has overruled the other members.
+    pub(crate) const fn trust(&mut self) {
+        self.diverged = false;
+    }
+
+    /// The files go into a quarantine, and their faults with them.
+    pub(crate) fn forget_files(&mut self) {
+        (self.read_errors, self.diverged) = (ReadErrors::default(), false);
+    }
+}

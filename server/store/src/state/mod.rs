@@ -1,0 +1,17 @@
+//! What a [`crate::Store`] keeps in memory, in parts that each answer one question.
+
+mod beginning;
+mod end;
+mod epochs;
+mod health;
+mod inherited;
+mod notes;
+mod snapshots;
+
+pub(crate) use beginning::Beginning;
+pub(crate) use end::HistoryEnd;
+pub(crate) use epochs::Epochs;
+pub(crate) use health::Health;
+pub(crate) use inherited::Inherited;
+pub(crate) use notes::Notes;
+pub(crate) use snapshots::KnownSnapshots;

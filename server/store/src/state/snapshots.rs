@@ -1,0 +1,64 @@
+//! Which snapshots can be relied on.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use crate::names::snapshot_zxid;
+
+#[derive(Debug, Default)]
+pub(crate) struct KnownSnapshots {
+    /// This process wrote or read them completely.
+    verified: BTreeSet<PathBuf>,
+    /// A recovery could not use them, although their checksums may fit.
+    rejected: BTreeSet<PathBuf>,
+    generation: u64,
+}
+
+impl KnownSnapshots {
+    /// The work of another thread counts only if this number is the same before and after it.
+    pub(crate) const fn generation(&self) -> u64 {
+        self.generation
+    }
+
+    /// Makes the snapshots and purges that are under way worthless.
+    pub(crate) const fn history_changes(&mut self) {
+        self.generation += 1;
+    }
+
+    pub(crate) fn begin_recovery(&mut self) {
+        *self = Self { generation: self.generation + 1, ..Self::default() };
+    }
+
+    pub(crate) fn is_verified(&self, path: &Path) -> bool {
+        self.verified.contains(path)
+    }
+
+    pub(crate) fn is_rejected(&self, path: &Path) -> bool {
+        self.rejected.contains(path)
+    }
+
+    pub(crate) fn newest_verified(&self) -> Option<PathBuf> {
+        self.verified.iter().max_by_key(|path| snapshot_zxid(path)).cloned()
+    }
+
+    /// The file was written or read completely.
+    pub(crate) fn accept(&mut self, path: PathBuf) {
+        self.rejected.remove(&path);
+        self.verified.insert(path);
+    }
+
+    pub(crate) fn reject(&mut self, path: PathBuf) {
+        self.rejected.insert(path);
+    }
+
+    /// The file is about to be removed.
+    pub(crate) fn give_up(&mut self, path: &Path) {
+        self.verified.remove(path);
+    }
+
+    /// The snapshot of a leader has replaced all others.
+    pub(crate) fn installed(&mut self, path: PathBuf) {
+        self.rejected.clear();
+        self.verified.insert(path);
+    }
+}
