@@ -13,7 +13,6 @@ use crate::acts::{Act, ActId, Done, Mark, NOT_REPLACEABLE, Refusal};
 use crate::effect::{Effect, IoId, PersistOp};
 use crate::election::census::{Cause, Consent};
 use crate::input::DiskError;
-use crate::mutants::mutant;
 use crate::role::Role;
 use crate::time::Instant;
 use crate::zab::base::Ballot;
@@ -451,7 +450,7 @@ impl Peer {
     fn finding_for_resync(&mut self, now: Instant) -> Option<Finding> {
         let Step::Asking(inquiry) = &self.acting.as_ref()?.step else { return None };
         // The answers are those of the old voters.
-        if self.base.io.members_on_their_way().is_some() && !mutant!("former_voter_covers") {
+        if self.base.io.members_on_their_way().is_some() {
             return Some(Finding::Finished(refused(MEMBERS_CHANGE)));
         }
         let quorum = self.base.quorum();

@@ -80,7 +80,7 @@ impl Inquiry {
         let Notification { state, leader, zxid, peer_epoch: epoch, .. } = *notification;
         let count = self.answers.get(&from).map_or(1, |earlier| earlier.count + 1);
         let warns = Remark::Unreliable.is_in(notification);
-        let reliable = zxid != Zxid::NONE && (!warns || mutant!("inquiry_trusts_answers_to_votes"));
+        let reliable = zxid != Zxid::NONE && !warns;
         let is_empty = Remark::Empty.is_in(notification);
         let is_leaving = Remark::Leaving.is_in(notification);
         let has_data = Report::read(notification).is_some_and(|report| report.has_data());

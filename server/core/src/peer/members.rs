@@ -11,7 +11,6 @@ use crate::acts::{MembersChange, Refusal};
 use crate::config::{Membership, reconfig};
 use crate::effect::{Effect, Observation};
 use crate::election::{Outcome, Round, Vote};
-use crate::mutants::mutant;
 use crate::zab::base::RoleEnd;
 use crate::zab::leader::Phase;
 
@@ -131,7 +130,6 @@ impl Peer {
     /// setting has made unusable stays as it is.
     pub(super) fn adopt_members_if_damaged(&mut self, parts: &mut CtxParts<'_>) {
         if self.unusable().is_some_and(Unusable::is_damaged)
-            && !mutant!("damaged_member_keeps_old_members")
             && let Some(told) = self.announced_members.take()
         {
             parts.ctx(&mut self.base).commit_members(Arc::new(told));

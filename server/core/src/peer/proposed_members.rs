@@ -12,7 +12,6 @@ use zk_jute::election::Notification;
 use super::{CtxParts, Peer, RoleState};
 use crate::config::{Configurations, Membership, QuorumVerifier};
 use crate::effect::Effect;
-use crate::mutants::mutant;
 
 /// Begins each line. Java members and earlier releases skip comments.
 const PROPOSED: &str = "#proposed ";
@@ -41,7 +40,7 @@ impl Peer {
         };
         let is_news =
             committed.is_voter(from) && !election.is_candidate(notification.leader, self.base.quorum());
-        if !is_news || !self.base.follows_reconfig() || mutant!("new_voters_unknown") {
+        if !is_news || !self.base.follows_reconfig() {
             return;
         }
         let text = String::from_utf8_lossy(notification.config.as_deref().unwrap_or_default());

@@ -96,7 +96,7 @@ impl Refilling {
     /// have lost its vote. The candidate may also be the only member that can lead, so the resync must follow in the end.
     pub(super) fn goes_first(&mut self, base: &Base, now: Instant) -> bool {
         let until = *self.first_until.get_or_insert(now.plus_ms(base.ticks_ms(base.config.sync_limit)));
-        (now < until || mutant!("leaving_voter_never_covers")) && !mutant!("leaving_voter_covers")
+        now < until || mutant!("leaving_voter_never_covers")
     }
 
     /// A member without a leader has shown itself, so a question may get an answer.

@@ -65,7 +65,6 @@ impl Peer {
         }
         self.hold_or_close(parts, resumptions_logged);
         self.base.io.begin_incarnation();
-        self.base.lose_held();
         self.base.long_txn = LongTxn::None;
         (self.vote, self.waits) = (None, None);
         self.designated = None;

@@ -50,8 +50,7 @@ impl Peer {
             return;
         }
         // A stop waits for no snapshot if the volume has room for the held appends.
-        let waits =
-            self.drain.is_none() || self.base.has_long_backlog() && !mutant!("drain_releases_backlog");
+        let waits = self.drain.is_none() || self.base.has_long_backlog();
         if matches!(self.role, RoleState::AwaitingDisk)
             && waits
             && self.base.drop_long_backlog(self.drain.is_some())

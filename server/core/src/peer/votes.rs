@@ -108,7 +108,7 @@ impl Peer {
         // Release 0.1.0 knows only this sign.
         if unreliable && is_question(asked) {
             vote.zxid = Zxid::NONE;
-        } else if !unreliable && vote.zxid == Zxid::NONE && !mutant!("vote_keeps_warning") {
+        } else if !unreliable && vote.zxid == Zxid::NONE {
             // This member took its vote from such an answer.
             vote.zxid = self.base.journal.applied();
         }

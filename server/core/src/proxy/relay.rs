@@ -6,12 +6,11 @@ use bytes::{Buf as _, Bytes, BytesMut};
 use zk_jute::keeper::Xids;
 use zk_jute::proxy::{FAREWELL_XID, Farewell, WATCHES_MAX};
 use zk_jute::request::{ConnectRequest, xid};
-use zk_jute::{ErrorCode, Reader, SessionId, Zxid};
+use zk_jute::{ErrorCode, Reader, SessionId};
 
 use super::handshake::{Session, Verdict, put_frame};
 use super::requests::Requests;
 use crate::backlog::{Backlog, Charge};
-use crate::mutants::mutant;
 use crate::time::Instant;
 
 /// The length and the header of a reply.
@@ -264,9 +263,6 @@ impl Relay {
                 let pause_ms = ((1 << self.search.failures.min(8)) - 2).min(PAUSE_MAX_MS);
                 self.link = Link::Paused(now.plus_ms(pause_ms));
                 self.on_tick(now);
-            }
-            Link::Relaying if mutant!("proxy_moves_without_farewell") && self.passing == 0 => {
-                self.begin_move(now, Farewell { zxid: Zxid::ZERO, lease_ms: 1_000, watches: Bytes::new() });
             }
             Link::Relaying if self.requests.closes_session => self.close(End::SessionClosed),
             Link::Restoring { told: true, .. } | Link::Relaying => {

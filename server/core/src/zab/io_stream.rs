@@ -77,7 +77,7 @@ impl IoStream {
         let is_configuration = matches!(op, PersistOp::WriteMembers(_) | PersistOp::WriteSeenMembers(_));
         let overtakes = matches!(op, PersistOp::RollLog)
             || is_configuration && !mutant!("configuration_releases_backlog")
-            || matches!(op, PersistOp::Mark(_)) && !mutant!("mark_releases_backlog");
+            || matches!(op, PersistOp::Mark(_));
         while !self.held.is_empty() && !overtakes {
             self.release_one(out);
         }

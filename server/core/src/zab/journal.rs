@@ -139,7 +139,7 @@ impl Journal {
 
     /// True while memory may not equal disk: it must be read again before the next role.
     pub(crate) fn is_dirty(&self) -> bool {
-        self.dirty || self.has_evicted() && !crate::mutants::mutant!("evicted_outlive_their_role")
+        self.dirty || self.has_evicted()
     }
 
     /// Memory may differ from disk from now on.
@@ -150,11 +150,6 @@ impl Journal {
     /// A synchronization has finished: memory equals disk.
     pub(crate) const fn mark_clean(&mut self) {
         self.dirty = false;
-    }
-
-    /// Mutant `no_drain_before_election` only.
-    pub(crate) const fn pretend_logged(&mut self) {
-        self.durable = self.appended;
     }
 
     /// The history ends at `zxid`, and all of it is applied.
@@ -384,8 +379,7 @@ impl Journal {
     }
 
     fn next_due(&self) -> Option<&Arc<LoggedTxn>> {
-        let unlogged =
-            crate::mutants::mutant!("commit_unlogged") || crate::mutants::mutant!("no_drain_before_election");
+        let unlogged = crate::mutants::mutant!("commit_unlogged");
         let limit = if unlogged { self.committed } else { self.committed.min(self.durable) };
         self.entries.front().filter(|txn| txn.header.zxid <= limit)
     }

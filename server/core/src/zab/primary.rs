@@ -130,11 +130,7 @@ impl Primary {
             ctx.base.audit_request(request.session, request.cxid, request.op, &request.body, &request.auth);
         }
         let (tree, working) = (ctx.base.shared.tree.read(), &mut || ctx.out.working());
-        let txn = if mutant!("long_work_in_one_step") {
-            Some(self.prep.prepare_with(&tree, &mut self.sessions, at, request, working))
-        } else {
-            self.prep.prepare_short(&tree, &mut self.sessions, at, request, working)
-        };
+        let txn = self.prep.prepare_short(&tree, &mut self.sessions, at, request, working);
         drop(tree);
         if let Some(txn) = txn {
             proposed.extend(self.append(ctx, (request, link), txn));

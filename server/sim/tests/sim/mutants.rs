@@ -14,7 +14,6 @@ pub(crate) const CAUGHT_BY: &[(&str, u64)] = &[
     ("newleader_ack_early", 0),
     ("current_epoch_first", 0),
     ("epoch_memory_first", 0),
-    ("no_drain_before_election", 0),
     ("commit_unlogged", 0),
     ("apply_tail_at_load", 9),
     ("keep_memory_after_failed_sync", 61),

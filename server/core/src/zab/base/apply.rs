@@ -27,7 +27,6 @@ impl Base {
         work > self.config.rules.atomic_nodes()
             && !self.long_txn.has(txn.zxid())
             && self.memory.has_room_for_copies(work)
-            && !mutant!("long_work_in_one_step")
     }
 }
 

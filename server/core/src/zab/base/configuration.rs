@@ -31,8 +31,7 @@ impl Base {
     /// then the observer gets the transaction that made the configuration with its synchronization, and no later packet
     /// announces it.
     pub(crate) fn applied_text(&self) -> bytes::Bytes {
-        let on_their_way = self.io.members_on_their_way().filter(|_| !mutant!("observers_of_old_members"));
-        let members = on_their_way.unwrap_or(&self.members.committed);
+        let members = self.io.members_on_their_way().unwrap_or(&self.members.committed);
         bytes::Bytes::from(members.to_text())
     }
 

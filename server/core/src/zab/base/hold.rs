@@ -8,7 +8,6 @@ use zk_jute::Epoch;
 
 use super::{Base, Ctx};
 use crate::effect::Effect;
-use crate::mutants::mutant;
 use crate::shared::Service;
 use crate::tree::CONFIG_NODE;
 use crate::zab::clients::Hold;
@@ -52,7 +51,7 @@ impl Ctx<'_> {
         let long_at = now.plus_ms(config.timing.hold_ms());
         let longest = now.plus_ms(self.base.ticks_ms(config.sync_limit)).max(long_at);
         self.base.clients.hold = Some(Hold {
-            until: if mutant!("hold_ends_early") { long_at } else { longest },
+            until: longest,
             long_at: Some(long_at),
             is_settled: false,
             epoch: self.base.epochs.current,

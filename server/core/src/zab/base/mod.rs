@@ -139,8 +139,6 @@ pub(crate) struct Base {
     load: LoadState,
     last_link: u64,
     extended: Extended,
-    /// Mutant `no_drain_before_election` only: the transaction that the sync thread never writes because it ends first.
-    held: Option<Arc<LoggedTxn>>,
 }
 
 /// One call into a role: the shared state, the time, and where effects go.
@@ -200,7 +198,6 @@ impl Base {
             load: LoadState::default(),
             last_link: 0,
             extended: Extended::default(),
-            held: None,
             shared,
             config,
         }
@@ -310,28 +307,9 @@ impl Base {
         self.publish_configuration(now);
         self.count_memory();
     }
-
-    /// The role ended. Only the mutant `no_drain_before_election` still holds a transaction then, and loses it.
-    pub(crate) fn lose_held(&mut self) {
-        if self.held.take().is_some() {
-            self.journal.pretend_logged();
-        }
-    }
 }
 
 impl Ctx<'_> {
-    /// Appends a proposal that came from the leader.
-    pub(crate) fn append_received(&mut self, txn: Arc<LoggedTxn>) {
-        if mutant!("no_drain_before_election") && self.base.my_id().0 % 2 == 1 {
-            self.base.journal.push(Arc::clone(&txn));
-            if let Some(earlier) = self.base.held.replace(txn) {
-                self.append_or_hold(earlier.header.zxid, earlier.bytes.clone());
-            }
-            return;
-        }
-        self.append(txn);
-    }
-
     /// How many bytes of transactions a learner may get from the logs instead of a snapshot; 0 for none.
     pub(crate) fn log_sync_limit(&self) -> usize {
         let snapshot = self.base.snapshot_bytes();

@@ -152,11 +152,7 @@ impl Leader {
     /// Or they need that long to connect, so each attempt in vain doubles the time.
     fn end_of_patience(ctx: &Ctx<'_>) -> Instant {
         let config = &ctx.base.config;
-        let usual = if mutant!("lone_leader_waits") {
-            config.init_limit
-        } else {
-            config.sync_limit << ctx.base.lonely_attempts.min(16)
-        };
+        let usual = config.sync_limit << ctx.base.lonely_attempts.min(16);
         ctx.now.mono.plus_ms(config.epoch_wait_ms.unwrap_or(ctx.base.ticks_ms(usual)))
     }
 

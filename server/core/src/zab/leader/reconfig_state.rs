@@ -7,7 +7,6 @@ use zk_jute::ServerId;
 use zk_jute::txn::LoggedTxn;
 
 use crate::config::{Membership, ServerLine};
-use crate::mutants::mutant;
 use crate::role::EndCause;
 use crate::time::Instant;
 use crate::zab::base::{Ctx, RoleEnd, RoleResult};
@@ -56,7 +55,7 @@ impl ReconfigState {
     /// not committed here yet. A learner that connected now would have to remove it from its log, and there would be no
     /// quorum for it any more.
     pub(super) fn holds_synchronization(&self) -> bool {
-        matches!(self.stage, Stage::Activating { .. }) && !mutant!("sync_before_configuration")
+        matches!(self.stage, Stage::Activating { .. })
     }
 
     /// True if another member leads after the reconfiguration.
@@ -91,9 +90,6 @@ impl ReconfigState {
         if ctx.base.quorum().is_quorum(synced.iter().copied()) {
             self.lacks_quorum_since = None;
             return true;
-        }
-        if mutant!("leader_leaves_new_voters") {
-            return false;
         }
         let since = *self.lacks_quorum_since.get_or_insert(ctx.now.mono);
         let limit = ctx.base.ticks_ms(ctx.base.config.init_limit);

@@ -120,7 +120,7 @@ impl Leader {
             handler.compares = COMPARES.is_set(packet);
             handler.long_diff = if LONG_DIFF.is_set(packet) { LongDiff::Possible } else { LongDiff::Refused };
             handler.knows_pieces = KNOWS_PIECES.is_set(packet);
-            handler.holds = HOLDS.is_set(packet) && !crate::mutants::mutant!("old_leader_gets_a_snapshot");
+            handler.holds = HOLDS.is_set(packet);
             handler.accepted_epoch = accepted;
             handler.state = HandlerState::Introduced;
         }

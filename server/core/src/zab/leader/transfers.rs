@@ -45,9 +45,6 @@ impl Leader {
     pub(super) fn ping_waiting_learners(&mut self, ctx: &mut Ctx<'_>) {
         let Some(due) = self.next_early_ping.as_mut().filter(|due| **due <= ctx.now.mono) else { return };
         *due = ctx.now.mono.plus_ms(ctx.base.config.timing.heartbeat_ms);
-        if mutant!("synced_voters_give_up") {
-            return;
-        }
         for handler in self.handlers.values().filter(|handler| handler.is_synced()) {
             handler.send(bare(PacketType::Ping, self.initial_end), ctx.out);
         }

@@ -27,7 +27,6 @@ impl Learner {
         }
         // Reports of the disk go before the link. The time that their transactions take is no silence of the leader.
         if !applied.is_empty()
-            && !mutant!("own_backlog_counts_as_silence")
             && ctx.now.mono.ms_since(self.last_heard) > ctx.base.config.timing.silence_ms / 2
         {
             self.contact.listening_since = ctx.now.mono;
@@ -48,9 +47,9 @@ impl Learner {
     }
 
     fn forward(&mut self, ctx: &mut Ctx<'_>, applied: &[Arc<LoggedTxn>]) {
-        let skip_until = self.skip_until;
+        let skipped = mutant!("observer_master_skips").then(|| self.sync_committed.0 + 1);
         if let Some(master) = &mut self.master {
-            for txn in applied.iter().filter(|txn| txn.header.zxid > skip_until) {
+            for txn in applied.iter().filter(|txn| Some(txn.header.zxid.0) != skipped) {
                 let leads = self.designated.get(&txn.header.zxid).copied();
                 master.inform(txn, leads, ctx.out);
                 self.settled_syncs =

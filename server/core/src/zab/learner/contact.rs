@@ -5,7 +5,6 @@ use zk_jute::quorum::{PacketType, QuorumPacket};
 
 use super::{Learner, Stage};
 use crate::input::LinkEvent;
-use crate::mutants::mutant;
 use crate::role::EndCause;
 use crate::session::encode_ping;
 use crate::shared::Extensions;
@@ -17,8 +16,7 @@ use crate::zab::packets::with_data;
 impl Learner {
     /// A learner reads no PING until it has applied the history. A leader that invites a heartbeat link takes its reports before that.
     pub(super) fn expect_heartbeats(&mut self) {
-        let takes_reports = self.beside.is_invited() && !mutant!("silent_while_applying");
-        self.contact.heartbeat = takes_reports.then(Heartbeat::default);
+        self.contact.heartbeat = self.beside.is_invited().then(Heartbeat::default);
     }
 
     pub(super) fn pinged(&mut self, ctx: &mut Ctx<'_>, ping: &QuorumPacket) {
@@ -112,7 +110,7 @@ impl Learner {
         let least_ms =
             if ctx.base.config.rules.required_schemes.is_empty() { 0 } else { timing.silence_ms / 2 };
         for (session, pending) in ctx.base.clients.handshakes() {
-            if now.ms_since(pending.since) >= least_ms && !mutant!("handshake_renews_nothing") {
+            if now.ms_since(pending.since) >= least_ms {
                 self.touch(session, pending.timeout_ms);
             }
         }

@@ -164,8 +164,6 @@ pub(crate) struct Learner {
     is_reading_back: bool,
     /// From a [`LONG_DIFF`] until this member serves.
     gets_long_diff: bool,
-    /// Mutant `observer_master_skips` only.
-    skip_until: Zxid,
 }
 
 impl Learner {
@@ -205,7 +203,6 @@ impl Learner {
             comparison: Comparison::default(),
             is_reading_back: false,
             gets_long_diff: false,
-            skip_until: Zxid::ZERO,
         };
         let (to, port) = learner.target;
         ctx.out.emit(Effect::Connect { link: learner.link, to, port });
@@ -314,7 +311,7 @@ impl Learner {
             stage => Err(RoleEnd::because(format!("{:?} while {stage:?}", packet.kind))),
         }?;
         // The packet may have given this member a vote.
-        if mutant!("voter_stays_in_older_epoch") { Ok(()) } else { self.keep_promise(ctx) }
+        self.keep_promise(ctx)
     }
 
     /// An accepted epoch is the promise to count in no quorum of an older one. A member without a vote keeps it even if it follows
@@ -436,9 +433,7 @@ impl Learner {
     fn new_leader_durable(&mut self, ctx: &mut Ctx<'_>) {
         self.stage = Stage::AwaitingUpToDate;
         // The time that the own disk took is no silence of the leader.
-        if !mutant!("own_disk_counts_as_silence") {
-            self.deadline = ctx.now.mono.plus_ms(ctx.base.ticks_ms(ctx.base.config.init_limit));
-        }
+        self.deadline = ctx.now.mono.plus_ms(ctx.base.ticks_ms(ctx.base.config.init_limit));
         let ack = bare(PacketType::Ack, Zxid::new(self.epoch, 0));
         self.send(ctx, TreeReport::add_some(ack, self.comparison.report()));
     }
@@ -477,9 +472,6 @@ impl Learner {
         ctx.base.journal.commit_to(self.sync_committed);
         if ctx.base.config.observer_master && !self.observer {
             self.master = Some(ObserverMaster::new(self.epoch, ctx.now.mono));
-        }
-        if mutant!("observer_master_skips") {
-            self.skip_until = ctx.base.journal.appended();
         }
         self.acknowledge_durable(ctx);
         self.joins_at = Some(ctx.base.clients.settle(self.epoch, self.proposed));

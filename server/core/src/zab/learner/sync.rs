@@ -287,7 +287,7 @@ impl Learner {
                 if let Some((master, session)) = self.master.as_ref().zip(expired_by(&txn)) {
                     master.announce_expiry(session, zxid, ctx.out);
                 }
-                ctx.append_received(txn);
+                ctx.append(txn);
             }
             // The snapshot is not on disk yet. The transactions after it are written together with it.
             _ if self.image.is_some() => {
@@ -332,9 +332,6 @@ impl Learner {
 
     /// On a narrow link, UPTODATE can be more than syncLimit behind the open proposals.
     pub(super) fn acknowledge_early(&mut self, ctx: &mut Ctx<'_>) {
-        if mutant!("silent_until_up_to_date") {
-            return;
-        }
         self.acknowledge_durable(ctx);
         // An observer has no other sign of life. Each leader ignores this zxid.
         if self.observer {
