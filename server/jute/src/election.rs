@@ -9,7 +9,7 @@ mod notification;
 use bytes::Bytes;
 
 pub use initial::{MAX_ADDRESSES_LEN, PROTOCOL_VERSION_V1, PROTOCOL_VERSION_V2};
-pub use notification::{CURRENT_VERSION, MAX_FRAME_LEN, frame, try_unframe};
+pub use notification::{MAX_FRAME_LEN, frame, try_unframe};
 
 use crate::ids::{ServerId, Zxid};
 

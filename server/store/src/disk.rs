@@ -6,7 +6,7 @@
 //! [`DiskFile::sync`], its *name* only after [`Disk::sync_dir`] on the directory. Code that forgets the second loses
 //! whole files in a power cut, which is why creation, renaming and removal promise nothing on their own.
 //!
-//! [`crate::disk_suite::disk_suite`] checks that an implementation behaves as described here.
+//! `tests/store/disk_suite.rs` checks that an implementation behaves as described here.
 
 use std::io;
 use std::path::{Path, PathBuf};

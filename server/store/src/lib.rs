@@ -10,7 +10,6 @@ mod aside;
 mod compression;
 mod config;
 pub mod disk;
-pub mod disk_suite;
 mod epochs;
 mod error;
 // On Windows, the plugin for kubectl reads snapshots only from streams.

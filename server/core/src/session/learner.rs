@@ -98,12 +98,3 @@ pub fn encode_revalidate_reply(session: SessionId, valid: bool) -> Bytes {
         w.bool(valid);
     })
 }
-
-/// Reads what [`encode_revalidate_reply`] writes.
-///
-/// # Errors
-/// Data that is too short.
-pub fn decode_revalidate_reply(data: &Bytes) -> Result<(SessionId, bool), DecodeError> {
-    let mut r = Reader::new(data.clone());
-    Ok((SessionId(r.i64()?), r.bool()?))
-}

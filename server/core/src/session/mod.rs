@@ -13,8 +13,7 @@ mod tracker;
 pub use ids::SessionIds;
 pub(crate) use learner::REVALIDATE_QUESTION;
 pub use learner::{
-    LearnerSessions, decode_ping, decode_revalidate, decode_revalidate_reply, encode_ping, encode_revalidate,
-    encode_revalidate_reply,
+    LearnerSessions, decode_ping, decode_revalidate, encode_ping, encode_revalidate, encode_revalidate_reply,
 };
 pub(crate) use local::{LocalSessions, SessionUpgrade};
 pub use passwords::{Derivation, SessionPasswords};

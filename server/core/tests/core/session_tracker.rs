@@ -1,8 +1,8 @@
 //! Expiry, owners and ids of sessions.
 
 use zk_core::session::{
-    LearnerSessions, SessionIds, SessionTracker, decode_ping, decode_revalidate, decode_revalidate_reply,
-    encode_ping, encode_revalidate, encode_revalidate_reply,
+    LearnerSessions, SessionIds, SessionTracker, decode_ping, decode_revalidate, encode_ping,
+    encode_revalidate, encode_revalidate_reply,
 };
 use zk_core::time::{Instant, Now};
 use zk_jute::{ErrorCode, ServerId, SessionId};
@@ -143,7 +143,6 @@ fn revalidation_has_upstreams_layout() {
     assert_eq!(decode_revalidate(&ask), Ok((SessionId(0x0102), 4000)));
     let answer = encode_revalidate_reply(SessionId(0x0102), true);
     assert_eq!(&answer[..], [0, 0, 0, 0, 0, 0, 1, 2, 1]);
-    assert_eq!(decode_revalidate_reply(&answer), Ok((SessionId(0x0102), true)));
 }
 
 /// Upstream takes every session that it does not know for a local one, and lets a client write whose session has expired.

@@ -6,8 +6,6 @@ use super::{Notification, PeerState};
 use crate::codec::{DecodeError, DecodeErrorKind, Reader, Writer};
 use crate::ids::{ServerId, Zxid};
 
-/// The version this server sends, as 3.5 and later do.
-pub const CURRENT_VERSION: i32 = 2;
 /// Longest body of a frame, in bytes (upstream `QuorumCnxManager.PACKETMAXSIZE`).
 pub const MAX_FRAME_LEN: usize = 512 * 1024;
 

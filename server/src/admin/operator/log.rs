@@ -4,7 +4,7 @@
 //! `GET /operator/position`: the clock of the member and its last transaction. With `beyond=ZXID&wait_ms=N`, the answer
 //! waits for a later transaction.
 
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use axum::Json;
 use axum::extract::{Extension, Query};
@@ -21,6 +21,7 @@ use zk_store::log_piece::{self, Bookmark, Wanted};
 
 use super::refusal::{Authorized, Refusal, require_serving};
 use crate::admin::acts::Caller;
+use crate::clock::wall_ms;
 use crate::disk::store_config::store_config;
 use crate::net::log_limit::LogLimit;
 
@@ -78,6 +79,5 @@ pub(super) async fn position(Authorized(admin): Authorized, Query(wait): Query<W
     while last().0 <= wait.beyond.0 && Instant::now() < end {
         sleep(LOOK_EVERY).await;
     }
-    let clock = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
-    Json(json!({ "clock_ms": i64::try_from(clock).unwrap_or(i64::MAX), "zxid": last().to_string() }))
+    Json(json!({ "clock_ms": wall_ms(), "zxid": last().to_string() }))
 }

@@ -2,9 +2,10 @@
 
 use std::path::Path;
 
-use zk_store::disk_suite::disk_suite;
 use zk_store::mem_disk::Survival;
 use zk_store::{Disk, DiskFile, FileDisk, MemDisk, is_no_space};
+
+use crate::disk_suite::disk_suite;
 
 #[test]
 fn the_file_system_keeps_the_words_of_the_trait() {

@@ -5,6 +5,7 @@ mod crash;
 mod damaged_logs;
 mod deleted_files;
 mod disk;
+mod disk_suite;
 mod durable_directories;
 mod earlier_digest;
 mod golden;

@@ -4,13 +4,13 @@
 use std::io::ErrorKind;
 use std::path::Path;
 
-use crate::disk::{Disk, DiskFile};
+use zk_store::{Disk, DiskFile};
 
 /// Exercises everything but power cuts, which only a simulated disk can show.
 ///
 /// # Panics
 /// At the first promise that is not kept. `dir` must not exist yet.
-pub fn disk_suite<D: Disk>(disk: &D, dir: &Path) {
+pub(crate) fn disk_suite<D: Disk>(disk: &D, dir: &Path) {
     directories(disk, dir);
     names(disk, dir);
     bytes(disk, dir);
