@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 import yaml
 from zkharness import tools
+from zkharness.manual import block
 
 HERE = Path(__file__).parent
 REPO = HERE.parents[1]
@@ -130,3 +131,9 @@ def test_no_argument_is_empty_with_the_values_of_the_first_release():
     """Fault: after `helm upgrade --reuse-values`, the operator got `--max-concurrent-rollouts=` and did not start."""
     (deployment,) = (found for found in objects("--set", "maxConcurrentRollouts=null,metrics.authentication=null") if found["kind"] == "Deployment")
     assert not [argument for argument in deployment["spec"]["template"]["spec"]["containers"][0]["args"] if argument.endswith("=")]
+
+
+def test_the_values_of_the_manual_turn_monitoring_on(tmp_path):
+    (tmp_path / "values.yaml").write_text(block("../charts/zk-operator/README.md", "podMonitor"))
+    kinds = {found["kind"] for found in yaml.safe_load_all(render("--values", tmp_path / "values.yaml")) if found}
+    assert kinds >= {"ServiceMonitor", "PodMonitor", "PrometheusRule", "ConfigMap"}

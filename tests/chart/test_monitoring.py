@@ -11,6 +11,7 @@ import package
 import pytest
 import yaml
 from zkharness import servers, tools
+from zkharness.manual import block
 from zkharness.ports import free_port
 from zkharness.recordings import replay, scrape
 from zkharness.stories import TABLE
@@ -135,3 +136,14 @@ def test_every_metric_of_the_servers_exists(exported):
     ours = {name for name in named if not name.startswith(OPERATORS)}
     assert {"fsynctime_sum", "readlatency"} <= ours, "the names are found"
     assert ours <= exported, f"no server exports {sorted(ours - exported)}"
+
+
+def test_prometheus_takes_the_configurations_of_the_manual(tmp_path):
+    in_cluster = yaml.safe_load(block("../charts/zk-operator/README.md", "scrape_configs"))
+    in_cluster["scrape_configs"][0] |= yaml.safe_load(block("../charts/zk-operator/README.md", "credentials_file"))
+    for job in in_cluster["scrape_configs"]:
+        # Debian builds Prometheus without the discovery for Kubernetes.
+        del job["kubernetes_sd_configs"]
+    for text in (yaml.safe_dump(in_cluster), block("hosts.md", "scrape_configs")):
+        (tmp_path / "prometheus.yaml").write_text(text)
+        promtool("check", "config", "--syntax-only", tmp_path / "prometheus.yaml")

@@ -5,6 +5,7 @@ import shutil
 import pytest
 from kazoo.security import make_acl
 from zkharness.clients import client
+from zkharness.manual import block
 from zkharness.ports import free_port
 from zkharness.proxy import Proxy
 from zkharness.servers import OURS, Member, wait_until
@@ -15,8 +16,8 @@ def test_a_session_moves_over_tls_with_the_newest_certificate(tmp_path, authorit
     port, key = free_port(), shutil.copy(client_store["pem"], tmp_path / "key.pem")
     stores = {**server_store.settings("ssl.keyStore", "pem"), **authority.trust.settings("ssl.trustStore", "pem")}
     member = Member(tmp_path, OURS, settings={"tickTime": 2000, "secureClientPort": port, "secureClientPortAddress": "127.0.0.1", **stores}).start()
-    properties = {"client.secure": "true", "ssl.keyStore.location": key, "ssl.trustStore.location": authority.trust["pem"]}
-    with Proxy(tmp_path, f"127.0.0.1:{port}", *(f"-Dzookeeper.{name}={value}" for name, value in properties.items())) as proxy:
+    command = block("proxy.md", "client.secure").replace("ca.crt", authority.trust["pem"]).replace("client.pem", str(key))
+    with Proxy(tmp_path, f"127.0.0.1:{port}", *command.partition("zoo-headless:2281")[2].split()) as proxy:
         with client(proxy.address, timeout=40) as zk:
             states = []
             zk.add_listener(states.append)

@@ -57,5 +57,5 @@ def test_files_outside_of_docs_are_pages_of_the_site(pages):
 
 def test_the_search_knows_the_sections_of_all_kinds_of_pages(pages):
     (index,) = (file.read_text() for file in SITE.glob("searchindex*.js"))
-    sections = ("security.html#open-defaults", "reference/zkensemble.html#spectls", "server/ARCHITECTURE.html#bounds", "examples/production.yaml.html#")
+    sections = ("security.html#open-defaults", "reference/zkensemble.html#spectls", "server/BOUNDS.html#bounds", "examples/production.yaml.html#")
     assert [section for section in sections if section not in index] == []

@@ -11,8 +11,10 @@ from pathlib import Path
 
 import pytest
 from zkharness.clients import client
+from zkharness.manual import block
 from zkharness.places import REPO
 from zkharness.ports import base_port, free_port
+from zkharness.proxy import Proxy
 from zkharness.servers import OURS, Member, server_binary, wait_until
 
 EXAMPLES = sorted((REPO / "examples").rglob("*.cfg"))
@@ -156,9 +158,7 @@ def test_the_page_for_hosts_shows_the_example_and_its_commands_work(example, mem
 
 @each(ENSEMBLES)
 def test_the_lines_for_tls_of_the_page_for_hosts_work(members, tmp_path):
-    page, folder = (REPO / "docs/hosts.md").read_text(), tmp_path / "localhost"
-    lines = re.findall(r"```properties\n(.*?)```", page, re.DOTALL)[1]
-    (commands,) = (block for block in re.findall(r"```sh\n(.*?)```", page, re.DOTALL) if "openssl" in block)
+    lines, commands, folder = block("hosts.md", "sslQuorum=true"), block("hosts.md", "openssl rand"), tmp_path / "localhost"
     subprocess.run(["sh", "-ec", commands.replace("zk-1.example.net", folder.name)], cwd=tmp_path, check=True)
     ports = [free_port() for _ in members]
     for member, port in zip(members, ports, strict=True):
@@ -172,6 +172,18 @@ def test_the_lines_for_tls_of_the_page_for_hosts_work(members, tmp_path):
     assert "Mode: " in run(server_binary(), "status", "--config", members[0].config)
     with client(f"127.0.0.1:{ports[0]}", use_ssl=True, ca=str(folder / "ca.crt")) as zk:
         assert zk.exists("/example")
+
+
+def test_the_commands_for_local_mode_and_the_proxy_serve_a_client(tmp_path):
+    (program, *arguments), port = block("local.md", "zk-operator local").split(), base_port()
+    with subprocess.Popen([Path(server_binary()).with_name(program), *arguments, f"--base-port={port}", f"--data-dir={tmp_path}/data"], cwd=REPO) as local:
+        try:
+            members = re.sub(r"zk(\d):2181", lambda found: f"127.0.0.1:{port + int(found[1]) - 1}", block("proxy.md", "zk1:2181"))
+            wait_until(lambda: any(file.read_text().count("state: in sync") == 3 for file in tmp_path.glob("data/*.status.yaml")), 120, "the members serve")
+            with Proxy(tmp_path, *members.removeprefix("zk-server proxy --members").split()) as proxy, client(proxy.address) as zk:
+                assert zk.create("/a") == "/a"
+        finally:
+            local.terminate()
 
 
 def test_the_demonstration_shows_a_repair_and_loses_no_write():

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The longest step of the core under the heaviest work of each kind. It prints the table of `server/ARCHITECTURE.md`."""
+"""The longest step of the core under the heaviest work of each kind. It prints the table of `server/BOUNDS.md`."""
 
 import argparse
 import statistics

@@ -1,19 +1,18 @@
 """Flux's kstatus library and the scripts for Argo CD judge both resources as they are on a cluster."""
 
-import re
 import subprocess
 from pathlib import Path
 
 import pytest
 import yaml
 from zkharness import tools
-from zkharness.charts import CHART
 from zkharness.kubernetes import secret
+from zkharness.manual import block
 from zkharness.operators import Operator
 from zkharness.resources import ZkEnsemble
 from zkharness.servers import wait_until
 
-SCRIPTS = yaml.safe_load(re.search(r"```yaml\n(data:\n  resource.*?)```", (CHART / "README.md").read_text(), re.S)[1])["data"]
+SCRIPTS = yaml.safe_load(block("../charts/zk-operator/README.md", "resource.customizations"))["data"]
 PROGRESSING, HEALTHY, STALLED = "InProgress Progressing", "Current Healthy", "Failed Degraded"
 NODE = {"apiVersion": "zkensemble.dev/v1alpha1", "kind": "ZkNode", "metadata": {"name": "zoo-app"}, "spec": {"ensemble": "zoo", "path": "/app"}}
 

@@ -1,12 +1,17 @@
 """Java servers move to an ensemble of the operator, and back, as docs/migration.md describes it."""
 
+import shlex
+import shutil
+import subprocess
 from pathlib import Path
 
 import pytest
+import yaml
 from zkharness.bitnami import NAME, SELECTOR, Bitnami
 from zkharness.certificates import Authority
 from zkharness.clients import client
-from zkharness.kubernetes import secret
+from zkharness.kubernetes import secret, user_environment
+from zkharness.manual import block
 from zkharness.resources import ZkEnsemble
 from zkharness.servers import REPO, wait_until
 from zkharness.writers import assert_nothing_lost, wait_writes, writing
@@ -104,13 +109,13 @@ def assert_old_voters_stay_apart(old, zoo):
 
 def go_back(namespace, old, zoo):
     namespace.kubectl("delete", "pvc", *SELECTOR)
-    ours = namespace.get("configmap", "zoo-members")["data"]["zoo.cfg.dynamic"].splitlines()
+    ours = namespace.kubectl(*shlex.split(block("migration.md", "get configmap"))[1:]).splitlines()
     old.apply([line.split(";")[0] for line in ours] + old.servers(":observer")).wait_modes(["observer"] * 3)
     with writing(old.address(), 2, "back", timeout=PATIENT["timeout"]) as writers:
         wait_writes(writers, timeout_s=90)
         namespace.zk("pause", "zoo")
         for pod in sorted(set(zoo.pods()) - {zoo.leader()}):
-            namespace.kubectl("exec", pod, "--", "zk-server", "fence", "/etc/zookeeper/zoo.cfg")
+            namespace.kubectl(*block("migration.md", "zk-server fence").replace("POD", pod).split()[1:])
         old.wait_modes(["None"] * 3)
         assert len(set(old.last_zxids())) == 1
         namespace.kubectl("scale", "statefulset", "zoo", "--replicas=0")
@@ -128,8 +133,12 @@ def test_an_old_ensemble_with_tls_and_sasl_is_not_replaced_while_it_only_restart
     protection = ["sslQuorum=true", "ssl.quorum.keyStore.location=/conf/key.pem", "ssl.quorum.trustStore.location=/conf/ca.pem", "ssl.quorum.hostnameVerification=false"]
     old.apply(old.servers() + protection + [f"quorum.auth.{key}=true" for key in ("enableSasl", "learnerRequireSasl", "serverRequireSasl")], files)
     (tmp_path / "new").mkdir()
-    certificates = [secret(name, by.secret(by.issue(name, hosts=[new_name]))) for name, by in (("old-tls", authority), ("new-tls", Authority(tmp_path / "new")))]
-    namespace.apply(secret("old-auth", {"jaas.conf": JAAS}), *certificates)
+    new = Authority(tmp_path / "new")
+    namespace.apply(secret("old-auth", {"jaas.conf": JAAS}), secret("new-tls", new.secret(new.issue("new-tls", hosts=[new_name]))))
+    shutil.copy(authority.trust["pem"], tmp_path / "ca.crt")
+    shutil.copy(authority.key, tmp_path / "ca.key")
+    script = block("migration.md", "openssl req").replace("kubectl", "kubectl -n NAMESPACE").replace("NAMESPACE", namespace.name)
+    subprocess.run(["sh", "-ec", script], cwd=tmp_path, env=user_environment(), check=True)
     source = {"servers": old.servers(), "tls": {"secretName": "old-tls"}, "auth": {"secretName": "old-auth"}}
     zoo = ZkEnsemble(namespace, config=CONFIG, observers=1, tls={"quorum": {"secretName": "new-tls"}}, bootstrap={"ensemble": source, "promote": True})
     zoo.apply().wait_message("Progressing", "stop the old voters", 180)
@@ -155,7 +164,7 @@ def test_the_newest_volume_of_a_stopped_ensemble_is_taken_over(operator, namespa
     zoo = ZkEnsemble(namespace, bootstrap={"volumes": {"preset": "Confluent", "name": NAME}}).apply()
     zoo.wait_message("Progressing", f"has 0 claims called datadir-{NAME}-N: correct name, preset")
     with writing(old.wait_modes().address(), 1, timeout=PROMOTION_S) as writers:
-        zoo.apply(bootstrap={"volumes": {"preset": "Bitnami"}}).wait_message("Progressing", "scale the old ensemble to 0")
+        zoo.apply(**yaml.safe_load(block("migration.md", "preset: Bitnami"))["spec"]).wait_message("Progressing", "scale the old ensemble to 0")
         wait_writes(writers, timeout_s=90)
         old.scale(2).wait_modes(["follower", "leader"])
         wait_writes(writers, timeout_s=90)

@@ -7,7 +7,7 @@ import yaml
 from zkharness import names
 from zkharness.clients import client
 from zkharness.kubernetes import host_address
-from zkharness.places import REPO
+from zkharness.manual import block
 from zkharness.production import zones_and_fast_disks
 from zkharness.reader import Reader
 from zkharness.resources import ZkEnsemble
@@ -26,8 +26,8 @@ def test_the_checklist_leads_to_an_application_behind_the_proxy(reader, namespac
     # A node has two cores and runs two members, beside the pods of other tests.
     reader.values['cpu: "1"'] = "cpu: 100m"
     with zones_and_fast_disks(namespace):
-        assert "[zookeeper]" in reader.follow("Production checklist", "production.md")
-        reader.follow("In production", "clickhouse.md")
+        assert "[zookeeper]" in reader.follow("production.md", "Production checklist")
+        reader.follow("clickhouse.md", "In production")
         login = 'printf "addauth digest $username:$password\\ncreate /a\\n" | zk-cli -server "127.0.0.1:2181$ZOOKEEPER_CHROOT" 2>&1'
         assert "Created /a" in namespace.kubectl("exec", "deployment/application", "-c", "application", "--", "sh", "-c", login)
         ZkEnsemble(namespace, "production").delete()
@@ -36,22 +36,18 @@ def test_the_checklist_leads_to_an_application_behind_the_proxy(reader, namespac
 @pytest.mark.timeout(900)
 def test_the_first_commands_of_each_page_work(reader, namespace):
     zoo = ZkEnsemble(namespace).apply().wait()
-    for heading, page, printed in [
-        ("Ensembles on Kubernetes", "kubernetes.md", "3 of 3 voters synced"),
-        ("One chroot for each application", "chroots.md", "/apps/clickhouse"),
-        ("Rollouts", "rollouts.md", "done"),
-        ("Troubleshooting", "troubleshooting.md", "cause: "),
-        ("Divergence and damaged disks", "divergence.md", r"(?s)zoo-2.*No znode differs"),
-        ("Security", "security.md", "patched"),
-    ]:
-        assert re.search(printed, reader.follow(heading, page)), page
+    assert "3 of 3 voters synced" in reader.follow("kubernetes.md", "Ensembles on Kubernetes")
+    assert "/apps/clickhouse" in reader.follow("chroots.md", "One chroot for each application")
+    assert "done" in reader.follow("rollouts.md", "Rollouts")
+    assert "cause: " in reader.follow("troubleshooting.md", "Troubleshooting")
+    assert re.search(r"(?s)zoo-2.*No znode differs", reader.follow("divergence.md", "Divergence and damaged disks"))
+    assert "patched" in reader.follow("security.md", "Security")
     assert len(zoo.restarted()) == 3
 
 
 def test_each_address_of_the_recipes_leads_to_a_member(operator, namespace):
-    page = (REPO / "docs/recipes.md").read_text()
-    solr = yaml.safe_load(re.findall(r"```yaml\n(.*?)```", page, re.S)[0])["spec"]["zookeeperRef"]["connectionInfo"]
-    kafka, _, chroot = re.findall(r"zookeeper.connect=(.*)", page)[0].partition("/")
+    solr = yaml.safe_load(block("recipes.md", "SolrCloud"))["spec"]["zookeeperRef"]["connectionInfo"]
+    kafka, _, chroot = block("recipes.md", "zookeeper.connect=").strip().partition("=")[2].partition("/")
     zoo = ZkEnsemble(namespace).apply().wait_rolled_out()
     # For the first 30 s, DNS can still say that the names do not exist.
     wait_until(lambda: all(names.is_known(zoo.host(pod)) for pod in zoo.pods()), 60, "DNS knows the members", pause_s=1)

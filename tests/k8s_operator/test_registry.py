@@ -3,6 +3,7 @@
 import pytest
 from zkharness.charts import CHART, Release
 from zkharness.kubernetes import kubectl, machine
+from zkharness.manual import block
 from zkharness.places import VERSION
 from zkharness.resources import ZkEnsemble
 from zkharness.servers import wait_until
@@ -33,7 +34,8 @@ def test_ensembles_move_to_a_private_registry_one_at_a_time(crd, namespace):
         ensemble.wait_rolled_out()
 
     with writing(plain.address(), 1) as writers:
-        Release(namespace, f"imageRegistry={REGISTRY}", "serverImage.tag=next-1").put(CHART, "--reuse-values")
+        options = block("upgrades.md", "imageRegistry").partition("--namespace zk-operator")[2].replace("registry.example.com", REGISTRY)
+        Release(namespace, "serverImage.tag=next-1").put(CHART, *options.split())
         wait_until(lambda: plain.restarted() or pinned.restarted(), 120, "the first restart", pause_s=0.5)
         new = ZkEnsemble(namespace, "new", replicas=1, version=VERSION).apply()
         for ensemble in (plain, pinned):

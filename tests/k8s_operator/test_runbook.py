@@ -31,7 +31,7 @@ NOT_RUN = {
     'kubectl top pod -l "app.kubernetes.io/instance=$ENSEMBLE" -n "$NAMESPACE"': "the test cluster has no metrics server",
     "kubectl top pod -n zk-operator": "the test cluster has no metrics server",
     'kubectl describe certificate -n "$NAMESPACE"': "this test does not install cert-manager",
-    'kubectl exec "$POD" -n "$NAMESPACE" -- mv /var/lib/zookeeper/data/version-2 /var/lib/zookeeper/data/damaged': "only a server of 0.1.0 needs it",
+    'kubectl exec "$POD" -n "$NAMESPACE" -- mv /var/lib/zookeeper/data/version-2 /var/lib/zookeeper/data/damaged': "only a server before commit ad0239a needs it",
     'kubectl zk resync "$ENSEMBLE" "$POD" -n "$NAMESPACE"': "test_alerts.py runs it from the page",
     'kubectl zk resync "$ENSEMBLE" "$POD" -n "$NAMESPACE" --direct': "the test without an operator runs it",
 }

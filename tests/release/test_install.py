@@ -12,6 +12,7 @@ from making import WITH_A_BUILD, call, make, one
 from project import REPO, TARGET, Architecture, tool
 from zkharness import places
 from zkharness.kubernetes import CLUSTER, host_address, kubectl
+from zkharness.manual import block
 
 pytestmark = WITH_A_BUILD
 
@@ -65,7 +66,7 @@ def test_deploy_through_a_registry_keeps_values_and_ensemble_when_it_runs_again(
     assert re.search(r"^zoo +True +3 ", make("deploy", f"REGISTRY={registry}", "PLAIN_HTTP=1", f"VALUES={tmp_path}/values.yaml"), re.M)
     assert images() == {f"{registry}/zk-operator", f"{registry}/zk-server"}
     kubectl("patch", "zke/zoo", "--type=merge", "--patch", '{"spec": {"replicas": 1}}')
-    make("deploy", f"REGISTRY={registry}", "PLAIN_HTTP=1")
+    call("sh", "-ec", block("upgrades.md", "make deploy"), folder=REPO, REGISTRY=registry, PLAIN_HTTP="1")
     assert kubectl("get", "zke/zoo", "-o", "jsonpath={.spec.replicas}") == "1"
     assert "--log-format=json" in kubectl("get", "--namespace=zk-operator", "deployment/zk-operator", "-o", "yaml")
 

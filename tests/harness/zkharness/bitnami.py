@@ -5,6 +5,7 @@ from pathlib import Path
 
 from . import java
 from .kubernetes import host_address
+from .manual import block
 from .places import REPO, VERSION
 from .servers import JVM_OPTIONS, mode, wait_until
 
@@ -82,5 +83,6 @@ class Bitnami:
 
     def last_zxids(self):
         """The last logged transaction of each server, as zkTxnLogToolkit.sh shows it."""
-        script = f"{self.jvm} org.apache.zookeeper.server.persistence.TxnLogToolkit $(ls -t {DATA}/version-2/log.* | head -1) | grep -o ' zxid 0x[0-9a-f]*' | tail -1"
+        command = block("migration.md", "zkTxnLogToolkit.sh").replace("zkTxnLogToolkit.sh", f"{self.jvm} org.apache.zookeeper.server.persistence.TxnLogToolkit")
+        script = f"{command.replace('DATADIR', DATA).strip()} | grep -o ' zxid 0x[0-9a-f]*' | tail -1"
         return [self.namespace.kubectl("exec", f"{NAME}-{n}", "--", "bash", "-c", script).split()[-1] for n in range(3)]

@@ -10,6 +10,7 @@ from pathlib import Path
 import yaml
 
 from .kubernetes import user_environment
+from .manual import commands
 from .resources import SPEC, merged
 from .s3 import KEYS
 from .servers import REPO
@@ -48,12 +49,8 @@ class Reader:
         assert done.returncode == 0
         return done.stdout
 
-    def follow(self, heading, page="backup.md"):
-        """Runs the commands between this heading and the next one."""
-        _, found, rest = (REPO / "docs" / page).read_text().partition(f"# {heading}\n")
-        assert found, f"{page} has no heading {heading}"
-        section = re.split(r"\n#+ ", rest)[0]
-        return self.run("".join(re.findall(r"```sh\n(.*?)```", section, re.DOTALL)))
+    def follow(self, page, heading):
+        return self.run("".join(commands(page, heading)))
 
     def note_time(self):
         """A whole second after the last write becomes the time to restore."""

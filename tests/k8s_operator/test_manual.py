@@ -1,0 +1,120 @@
+"""The life of one ensemble under the chart, by the blocks of the manual that no other story takes."""
+
+import base64
+import re
+import subprocess
+from collections.abc import Iterator
+from pathlib import Path
+from urllib.request import Request, urlopen
+
+import pytest
+import yaml
+from kazoo.exceptions import NoAuthError
+from zkharness import tools
+from zkharness.charts import CHART, Release
+from zkharness.clients import client
+from zkharness.kubernetes import Namespace, host_address, kubectl, secret
+from zkharness.manual import block, blocks
+from zkharness.places import REPO
+from zkharness.ports import free_port
+from zkharness.reader import Reader
+from zkharness.resources import ZkEnsemble, merged
+from zkharness.s3 import S3
+from zkharness.servers import listens, wait_until
+
+
+@pytest.fixture
+def reader(crd: None, namespace: Namespace, tmp_path: Path) -> Iterator[Reader]:
+    Release(namespace, f"watchNamespaces={{{namespace.name}}}", "metrics.authentication=true").put(CHART)
+    with S3(tmp_path, host_address()) as s3:
+        found = Reader(tmp_path, s3, namespace)
+        found.values |= {f"{option}zk-operator": option + namespace.name for option in ("-n ", "--namespace ", "--serviceaccount=")}
+        # The cluster may have ensembles that are not of this test.
+        found.values |= {" --all-namespaces": "", "delete crd": "delete --dry-run=server crd", "helm ": f"{tools.helm()} "}
+        yield found
+    kubectl("delete", "clusterrolebinding", "zk-operator-viewer", "prometheus-zk-operator", "--ignore-not-found")
+
+
+def spec(text: str) -> dict[str, object]:
+    return yaml.safe_load(text)["spec"]
+
+
+@pytest.mark.timeout(900)
+def test_a_reader_operates_an_ensemble_and_uninstalls(reader: Reader, namespace: Namespace) -> None:
+    namespace.apply(secret("zookeeper-keytab", {"keytab": "key"}))
+    zoo = ZkEnsemble(namespace, **spec(block("kubernetes.md", "inheritedMetadata")), **spec(block("kubernetes.md", "zookeeper-keytab"))).apply().wait_rolled_out()
+    assert len(namespace.list("pvc", "-l", "team=payments")) == 3
+    assert namespace.kubectl("exec", "zoo-0", "--", "cat", "/etc/krb5/keytab") == "key"
+    assert reader.run(block("kubernetes.md", "connectionString")).count(":2181") == 3
+    assert "data-zoo-0" in reader.run(block("kubernetes.md", "custom-columns"))
+    assert "zoo-headless" in reader.run(block("kubernetes.md", "get services"))
+    see_the_status_page(reader)
+    troubleshoot(reader, zoo)
+    reader.run(block("backup.md", "kubectl zk restore copy"))
+    with client(ZkEnsemble(namespace, "copy").wait().address()) as zk:
+        assert zk.exists("/shop")
+    ZkEnsemble(namespace, "copy").delete()
+    confine_an_application(reader, zoo)
+
+    reader.run(block("kubernetes.md", "hibernate"))
+    wait_until(lambda: not zoo.pods(), 120, "the members stop", pause_s=0.5)
+    reader.run(block("../charts/zk-operator/README.md", "finalizers").replace("NAME -n NAMESPACE", "clickhouse"))
+    reader.run(block("upgrades.md", "helm uninstall"))
+    assert not namespace.list("zke") and "data-zoo-0" in namespace.list("pvc")
+    reader.run(block("upgrades.md", "delete pvc"))
+    assert not namespace.list("pvc")
+
+
+def see_the_status_page(reader: Reader) -> None:
+    reader.run(block("../charts/zk-operator/README.md", "clusterrolebinding prometheus"))
+    assert kubectl("auth", "can-i", "get", "/metrics", "--as=system:serviceaccount:monitoring:prometheus-k8s").strip() == "yes"
+    password, port = reader.run(block("kubernetes.md", "create token")).split()[-1], free_port()
+    command = reader.fill(block("kubernetes.md", "port-forward")).replace(" 8080", f" {port}:8080")
+    with subprocess.Popen(command.split(), env=reader.environment) as forward:
+        try:
+            wait_until(lambda: listens(port), 30, "kubectl listens")
+            login = {"Authorization": f"Basic {base64.b64encode(f'viewer:{password}'.encode()).decode()}"}
+            assert b"zoo-0" in urlopen(Request(f"http://127.0.0.1:{port}/", headers=login), timeout=10).read()
+        finally:
+            forward.terminate()
+
+
+def troubleshoot(reader: Reader, zoo: ZkEnsemble) -> None:
+    with client(zoo.address()) as zk, zk.Lock("/jobs/locks/export"):
+        zk.create("/shop/tasks", makepath=True)
+        written = zk.exists(zk.create("/app/config", b"host=db-6", makepath=True)).mzxid
+        zk.delete("/app", recursive=True)
+        reader.values |= {"ZXID": hex(written), "session ID": f"session {zk.client_id[0]:#x}"}
+        assert "connected from" in reader.follow("troubleshooting.md", "A frozen client")
+        assert "cause: " in reader.follow("troubleshooting.md", "A killed leader")
+        assert "/shop/tasks" in reader.follow("troubleshooting.md", "A leak of znodes")
+        assert "CONNECTIONS" in reader.follow("troubleshooting.md", "A flooding client")
+        assert re.search("/jobs/locks/export +holds", reader.follow("troubleshooting.md", "A forgotten lock"))
+        assert re.search("(?s)would create.*host=db-6", reader.follow("troubleshooting.md", "A mistaken deleteall"))
+        assert "TARGET" in reader.follow("troubleshooting.md", "Uneven connections")
+
+
+def confine_an_application(reader: Reader, zoo: ZkEnsemble) -> None:
+    namespace = zoo.namespace
+    (reader.folder / "jaas.conf").write_text(next(one.text for one in blocks("security.md") if one.text.startswith("Server {")))
+    reader.run(block("security.md", "--from-file=jaas.conf"))
+    zoo.apply(**spec(block("chroots.md", "enforceChroots")), **spec(block("chroots.md", "tenants:"))).wait_rolled_out()
+    reader.follow("clickhouse.md", "Connect")
+    for fields in (block("chroots.md", "scheme: sasl"), block("chroots.md", "requestsPerSecond")):
+        namespace.kubectl("patch", "zknode/clickhouse", "--type=merge", "-p", fields)
+    namespace.kubectl("wait", "--for=condition=Ready", "zknode/clickhouse", "--timeout=50s")
+    container = {"name": "application", "image": zoo.pods()["zoo-0"]["spec"]["containers"][0]["image"], "command": ["env"]}
+    container |= yaml.safe_load(block("clickhouse.md", "# of the container"))
+    namespace.apply({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "application"}, "spec": {"restartPolicy": "Never", "containers": [container]}})
+    namespace.kubectl("wait", "--for=jsonpath={.status.phase}=Succeeded", "pod/application", "--timeout=50s")
+    given = dict(line.split("=", 1) for line in namespace.kubectl("logs", "application").splitlines())
+    with client(zoo.address(), auth_data=[("digest", given["ZOOKEEPER_IDENTITY"])]) as zk:
+        assert "kafka" in {acl.id.id for acl in zk.get_acls(given["ZOOKEEPER_CHROOT"])[0]}
+        pytest.raises(NoAuthError, zk.get, "/shop")
+
+
+@pytest.mark.slice
+def test_the_api_server_takes_the_fields_that_need_a_key_service_or_a_revocation_list(crd: None, namespace: Namespace) -> None:
+    for example, fields in (("backup.yaml", block("backup.md", "aws:kms")), ("production.yaml", block("kubernetes.md", "ssl.crl"))):
+        resource = merged(yaml.safe_load((REPO / "examples" / example).read_text()), yaml.safe_load(fields))
+        namespace.kubectl("apply", "--dry-run=server", "--validate=strict", "-f", "-", stdin=yaml.safe_dump(resource))
