@@ -70,7 +70,7 @@ def table(figures: Figures, labels: dict[str, str], zookeeper: str) -> str:
 def part_block(measurement: Measurement, first: Measurement) -> str:
     """Names the machine unless the `first` table has done so."""
     setting = measurement.setting
-    labels = {row: re.sub(r"^(3 members( with TLS)?|standalone):? ", "", row) for row in measurement.rows if row.endswith(SHOWN)}
+    labels = {row: re.sub(r"^3 members( with TLS)?:? ", "", row) for row in measurement.rows if row.endswith(SHOWN)}
     busy = f" Other work used {measurement.other_cores:.2f} cores." if measurement.other_cores else ""
     is_known = measurement is not first and replace(setting, date="", commit="") == replace(first.setting, date="", commit="")
     machine = "" if is_known else f"\nServers and load shared {setting.cores} cores ({setting.machine}).\nThe Java server ran on {setting.jvm}."
@@ -85,7 +85,7 @@ def readme_block(results: dict[str, Measurement], has_chart: bool) -> str:
     figures = Figures({row: {name: cells[name] for name in (OURS, JAVA)} for measurement in results.values() for row, cells in measurement.rows.items()})
     paragraphs = [f"![Operations a second of three members: ZkEnsemble and the Java server]({CHART})"] if has_chart else []
     if labels := {row: label for row, label in HEADLINES.items() if row in figures.rows}:
-        measurements = list(results.values())
+        measurements = [one for one in results.values() if labels.keys() & one.rows.keys()]
         commits = " and ".join(sorted({one.setting.commit for one in measurements}))
         passes, secs, cores = (
             " or ".join(f"{value:g}" for value in sorted(values))

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures the operator with many ensembles.
 
-    scale.py [--ensembles N] [--idle SECONDS] [--changes N] [--pace SECONDS] [--stuck]
+    scale.py [--ensembles N] [--idle SECONDS] [--changes N] [--pace SECONDS] [--stuck] [--before ZK-OPERATOR]
 
 What: a real API server and its controllers, without nodes. A kubelet of this script's own says that pods run, and members of its own answer the
 operator's questions as healthy ones do. Why not real members: thousands of them do not fit on a machine, and they are not what is measured.
@@ -11,6 +11,7 @@ Needs root, and what `tests/harness/setup.sh cluster` installs.
 import argparse
 import http.client
 import json
+import math
 import os
 import queue
 import re
@@ -40,6 +41,8 @@ NODE = "simulated"
 OPERATOR = "zk-operator"
 ZKE = "/apis/zkensemble.dev/v1alpha1/namespaces/default/zkensembles"
 WORKERS = 8
+# An operator with at most this many requests in 30 s is idle.
+QUIET_REQUESTS = 600
 # A real answer, with as many digests as a member has after some thousand writes.
 FACTS = json.loads((REPO / "server/member-api/tests/released.json").read_text())
 FACTS["digests"] = [{"zxid": hex((1 << 32) + 128 * n), "digest": hex(n << 40), "version": 2} for n in range(1, 18)]
@@ -285,7 +288,8 @@ def changes(api, kubelet, ensembles, count, pace_s):
 
 
 def create(api, name):
-    spec = {"replicas": VOTERS, "rollout": {"settleSeconds": 2}, "podTemplate": {"schedulerName": NODE}}
+    # With a version, a new operator restarts no member.
+    spec = {"replicas": VOTERS, "version": "pinned", "rollout": {"settleSeconds": 2}, "podTemplate": {"schedulerName": NODE}}
     api.call("POST", ZKE, {"apiVersion": "zkensemble.dev/v1alpha1", "kind": "ZkEnsemble", "metadata": {"name": name}, "spec": spec})
 
 
@@ -308,7 +312,14 @@ def measure(options, folder, kubeconfig):
     config = operators_kubeconfig(api, kubeconfig, folder)
     for number in range(0 if options.stuck else options.ensembles):
         create(api, f"zoo-{number}")
-    command = [Path(server_binary()).with_name("zk-operator"), "run", "--lease-namespace", "default", "--admin-address", f"127.0.0.1:{free_port()}"]
+    for program in (*options.before, Path(server_binary()).with_name("zk-operator")):
+        print(f"{program}:", flush=True)
+        operate(program, options, folder, config, kubelet)
+
+
+def operate(program, options, folder, config, kubelet):
+    api = kubelet.api
+    command = [program, "run", "--lease-namespace", "default", "--admin-address", f"127.0.0.1:{free_port()}"]
     with open(folder / "operator.log", "wb") as log:
         operator = subprocess.Popen(command, env={**os.environ, "KUBECONFIG": str(config)}, stderr=log, stdout=log)
     try:
@@ -334,7 +345,11 @@ def report(options, api, kubelet, operator):
             raise RuntimeError(f"{len(late) + 1} of {options.ensembles} ensembles are not ready, such as {name}: {why}")
         time.sleep(10)
     print(f"{options.ensembles} ensembles of {VOTERS}: ready after {time.monotonic() - began:.0f} s", flush=True)
-    time.sleep(30)  # until the last event is told and the last status written
+    # After its start, an operator waits for the lease and then applies the objects of each ensemble.
+    before = -math.inf
+    while (now := requests(api)) - before > QUIET_REQUESTS and time.monotonic() - began < options.deadline:
+        before = now
+        time.sleep(30)
     (cpu, _), before = usage(operator.pid), requests(api)
     time.sleep(options.idle)
     sent, (used, _) = requests(api) - before, usage(operator.pid)
@@ -343,6 +358,8 @@ def report(options, api, kubelet, operator):
     waits = changes(api, kubelet, options.ensembles, options.changes, options.pace)
     at = [waits[min(len(waits) - 1, int(len(waits) * share))] for share in (0.5, 0.99)]
     print(f"{len(waits)} changes: first step after {at[0] * 1000:.0f} ms (median), {at[1] * 1000:.0f} ms (p99), {waits[-1] * 1000:.0f} ms (slowest)")
+    sent, cpu = requests(api) - before - sent, usage(operator.pid)[0] - used
+    print(f"each rollout: {sent / len(waits):.0f} requests, and {cpu / len(waits):.2f} s of a processor with the idle work")
     print(f"most memory: {usage(operator.pid)[1]:.0f} MiB")
 
 
@@ -354,6 +371,7 @@ def main():
     parser.add_argument("--pace", type=float, default=0, metavar="SECONDS", help="shortest time between two restart requests")
     parser.add_argument("--deadline", type=int, default=1800, metavar="SECONDS", help="for all ensembles to become ready")
     parser.add_argument("--stuck", action="store_true", help="measure one ensemble whose pods never run instead")
+    parser.add_argument("--before", action="append", default=[], metavar="ZK-OPERATOR", help="first measure this build, on the same ensembles")
     parser.add_argument("--isolated", action="store_true", help=argparse.SUPPRESS)
     options = parser.parse_args()
     if not options.isolated:
