@@ -68,3 +68,11 @@ def test_the_check_finds_broken_links_and_no_others(tmp_path, text, wrong):
 def test_a_page_shows_the_example_that_other_tests_run(page, example):
     _comment, _, manifest = (REPO / "examples" / example).read_text().partition("\n")
     assert f"```yaml\n{manifest}```" in (REPO / page).read_text()
+
+
+def test_the_written_pages_keep_to_their_budgets():
+    def words(*pages):
+        return sum(len(page.read_text().split()) for page in pages)
+
+    assert words(REPO / "README.md", *(page for page in REPO.glob("docs/*.md") if page.name != "settings.md")) <= 47_600
+    assert words(REPO / "server/ARCHITECTURE.md") <= 5_000

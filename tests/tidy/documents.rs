@@ -47,7 +47,9 @@ fn unmapped_crates(document: &str, folder: &str) -> Vec<String> {
         let local = path.strip_prefix(base).unwrap_or(path).trim_start_matches('/');
         named.iter().any(|n| n == path || (!local.is_empty() && n == local))
     };
-    crate_folders(&source::all(), folder).into_iter().filter(|p| p != base && !is_named(p)).collect()
+    // The server has a map of its own.
+    let belongs = |path: &String| path != base && path.starts_with("server/") == (base == "server");
+    crate_folders(&source::all(), folder).into_iter().filter(|p| belongs(p) && !is_named(p)).collect()
 }
 
 #[test]
