@@ -50,10 +50,11 @@ def test_a_reader_operates_an_ensemble_and_uninstalls(reader: Reader, namespace:
     assert "zoo-headless" in reader.run(block("kubernetes.md", "get services"))
     see_the_status_page(reader)
     troubleshoot(reader, zoo)
+    copy = ZkEnsemble(namespace, "copy", replicas=1, bootstrap={"file": True}).apply()
     reader.run(block("backup.md", "kubectl zk restore copy"))
-    with client(ZkEnsemble(namespace, "copy").wait().address()) as zk:
+    with client(copy.wait().address()) as zk:
         assert zk.exists("/shop")
-    ZkEnsemble(namespace, "copy").delete()
+    copy.delete()
     confine_an_application(reader, zoo)
 
     reader.run(block("kubernetes.md", "hibernate"))
