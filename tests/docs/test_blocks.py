@@ -29,9 +29,9 @@ def taken() -> set[str]:
 
 def test_each_block_runs_or_says_why_not() -> None:
     assert {"hosts.md", "backup.md", "troubleshooting.md"} <= set(PAGES)
-    lines = {line for text in taken() for line in text.splitlines(keepends=True)}
+    run = taken()
     # A block may repeat one command of another.
-    run = taken() | lines
+    run |= {line for text in run for line in text.splitlines(keepends=True)}
     blocks = [(page, one) for page in PAGES for one in manual.blocks(page) if one.language not in OUTPUT and not one.is_excused]
     left = [f"{page}, {one.heading}: {one.text.splitlines()[0]}" for page, one in blocks if one.text not in run]
     assert not left, "Take these with zkharness.manual.block, or put `<!-- Not run: REASON -->` before them:\n" + "\n".join(left)

@@ -10,13 +10,13 @@ from zkharness.charts import CHART, Release
 from zkharness.chroots import READY, expect, node
 from zkharness.clients import client
 from zkharness.kubernetes import secret
-from zkharness.places import REPO
+from zkharness.places import RELEASES, REPO
 from zkharness.resources import ZkEnsemble
 from zkharness.servers import wait_until
 from zkharness.writers import assert_nothing_lost, writing
 
 
-@pytest.fixture(scope="module", params=tools.RELEASES)
+@pytest.fixture(scope="module", params=RELEASES)
 def commit(request, tmp_path_factory):
     """A release. The cluster has its images with the commit as their tag, and its server with the tag that its operator names."""
     version = yaml.safe_load((tools.released(request.param) / "charts/zk-operator/Chart.yaml").read_text())["appVersion"]

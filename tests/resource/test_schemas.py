@@ -7,8 +7,7 @@ from typing import Any
 
 import pytest
 import yaml
-from zkharness.places import REPO
-from zkharness.tools import RELEASES
+from zkharness.places import RELEASES, REPO
 
 Schema = dict[str, Any]
 # Quantities got the pattern of Kubernetes, and sizes two more units. Three lists got a limit of 256 items, which their rules in CEL need.

@@ -6,6 +6,8 @@ from pathlib import Path, PurePosixPath
 
 from zkharness.places import REPO
 
+from .areas import is_below
+
 
 class Level(StrEnum):
     """Each of the first three contains the ones before it."""
@@ -59,7 +61,7 @@ def level_of(file: str, markers: Collection[str]) -> Level:
     if "release" in markers:
         return Level.RELEASE
     stage = stage_of(file)
-    if "full" in markers or (stage == "k8s" and "slice" not in markers) or any(PurePosixPath(file).is_relative_to(place) for place in ONLY_FULL):
+    if "full" in markers or (stage == "k8s" and "slice" not in markers) or is_below(file, ONLY_FULL):
         return Level.FULL
     return Level.CHECK if stage in ("lints", "models") else Level.TEST
 

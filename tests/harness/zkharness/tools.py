@@ -1,12 +1,9 @@
 """Programs that tests/harness/setup.sh fetched, or that the machine has."""
 
-import re
 import shutil
 from pathlib import Path
 
-from .places import CACHE, REPO
-
-RELEASES = re.findall(r'^RELEASED_COMMITS="(.*)"', (REPO / "tests/harness/versions.env").read_text(), re.M)[0].split()
+from .places import CACHE
 
 
 def _find(name, folder=None):
