@@ -175,7 +175,7 @@ impl OutlinedHistory {
 }
 
 /// True if `later` is a transaction after `zxid`. A zxid with counter 0 names no transaction.
-fn is_before(zxid: Zxid, later: Zxid) -> bool {
+pub(crate) fn is_before(zxid: Zxid, later: Zxid) -> bool {
     zxid < later && later.counter() != 0
 }
 

@@ -19,13 +19,13 @@ use super::beside::Beside;
 use super::comparison::{Comparison, ask_for_image};
 use super::{Learner, Stage};
 use crate::config::Membership;
-use crate::effect::{Keep, Observation, PersistOp, SyncMode};
+use crate::effect::{Keep, Observation, PersistOp, Port, SyncMode};
 use crate::mutants::mutant;
 use crate::tree::DataTree;
 use crate::zab::additions::{LONG_DIFF, OUTVOTED, PROPOSED, read_epochs};
 use crate::zab::base::expired_by;
 use crate::zab::base::{Ctx, Refutation, RoleEnd, RoleResult};
-use crate::zab::own_history::{OutlinedHistory, OwnHistory};
+use crate::zab::own_history::{OutlinedHistory, OwnHistory, is_before};
 use crate::zab::packets::bare;
 
 /// Nodes that a slow machine outlines and frees in a millisecond. That time does not count as the leader's silence.
@@ -43,6 +43,15 @@ impl Learner {
                 let own = [ctx.base.known_committed(), ctx.base.journal.appended()]
                     .map(|zxid| ctx.base.journal.epochs().point(zxid));
                 let own = own.into_iter().chain(ctx.base.standing.quarantined().map(|aside| aside.committed));
+                // An observer master may lag, so only the leader's snapshot can show that commits are lost.
+                if self.target.1 == Port::ObserverMaster
+                    && own.clone().any(|point| is_before(packet.zxid, point.zxid))
+                {
+                    return Err(RoleEnd::because(format!(
+                        "the observer master is behind, at {}",
+                        packet.zxid
+                    )));
+                }
                 // An earlier release sends only its own answer.
                 let told = packet.data.clone().and_then(|data| Reader::new(data).i64().ok()).map(Zxid);
                 self.lacks_after =
