@@ -4872,6 +4872,10 @@ spec:
                         description: When it was built.
                         format: date-time
                         type: string
+                      warning:
+                        description: What the backups cannot prove about a restored tree.
+                        nullable: true
+                        type: string
                       zxid:
                         description: Its last transaction.
                         type: string
@@ -5454,6 +5458,10 @@ spec:
                       time:
                         description: When it was built.
                         format: date-time
+                        type: string
+                      warning:
+                        description: What the backups cannot prove about a restored tree.
+                        nullable: true
                         type: string
                       zxid:
                         description: Its last transaction.

@@ -82,6 +82,8 @@ pub(crate) struct Replay {
     pub(crate) next: Option<Time>,
     /// A time as the target ends at this zxid at the latest.
     pub(crate) limit: Option<Zxid>,
+    /// The first end of an epoch that neither a link nor a digest has proven.
+    pub(crate) unproven: Option<Zxid>,
     /// For each zxid that the caller has asked about: the last transaction up to it, and the digest there.
     asked: BTreeMap<Zxid, (Zxid, i64)>,
 }
@@ -96,6 +98,7 @@ impl Replay {
             reach,
             next: None,
             limit: None,
+            unproven: None,
             asked: BTreeMap::new(),
         }
     }
@@ -297,8 +300,12 @@ impl Reader<'_> {
             if let Some(snapshot) = self.snapshots.iter().find(|snapshot| (at..zxid).contains(snapshot)) {
                 return Ok(Some(Halt::Snapshot(*snapshot)));
             }
-            if index == 0 && !self.is_linked(position, replay, txn) {
-                return Err((index, format!("the transactions between {at} and {zxid} are missing")));
+            match (index == 0).then(|| self.link(position, replay, txn)) {
+                None | Some(Link::Proven) => {}
+                Some(Link::Unproven) => replay.unproven = replay.unproven.or(Some(at)),
+                Some(Link::Broken) => {
+                    return Err((index, format!("the transactions between {at} and {zxid} are missing")));
+                }
             }
             let beyond = match self.target {
                 Target::End => false,
@@ -321,17 +328,27 @@ impl Reader<'_> {
     }
 
     /// The first zxid of an epoch may follow any other. So a piece that starts with one needs a link, or else a digest.
-    fn is_linked(&self, position: Zxid, replay: &Replay, txn: &LoggedTxn) -> bool {
+    fn link(&self, position: Zxid, replay: &Replay, txn: &LoggedTxn) -> Link {
         let (first, links) = (Zxid(txn.zxid().0), &self.backup.links);
+        let by_digest = |otherwise| if txn.digest.is_some() { Link::Proven } else { otherwise };
         if position > replay.reach {
-            return txn.digest.is_some();
+            by_digest(Link::Broken)
+        } else if first.epoch() == position.epoch() || links.contains(&(position, first)) {
+            Link::Proven
+        } else if links.iter().any(|(_, linked)| *linked == first) {
+            Link::Broken
+        } else {
+            by_digest(if self.backup.manifest().is_some() { Link::Broken } else { Link::Unproven })
         }
-        if first.epoch() == position.epoch() || links.contains(&(position, first)) {
-            return true;
-        }
-        links.iter().all(|(_, linked)| *linked != first)
-            && (txn.digest.is_some() || self.backup.manifest().is_none())
     }
+}
+
+/// Whether a piece follows the transaction before it.
+enum Link {
+    Proven,
+    /// Format 1 has no links, and must still restore. A folder without a manifest may have that format.
+    Unproven,
+    Broken,
 }
 
 /// The time at which a znode was last created or written. Deletions leave no time.

@@ -20,6 +20,8 @@ pub struct Restored {
     pub summary: Summary,
     /// The highest zxid in any backup. Clients may have seen it.
     pub highest: Zxid,
+    /// What the backups cannot prove about the tree.
+    pub warning: Option<String>,
 }
 
 /// Why there is no tree.
@@ -64,7 +66,12 @@ pub async fn restore<S: Store, C: Clock>(
             return Err(Refusal::Target(candidates(archive, &catalog, time).await?));
         }
         match found {
-            Ok(replay) => return Ok(Restored { summary: replay.summary(), tree: replay.tree, highest }),
+            Ok(replay) => {
+                let warning = replay.unproven.map(|zxid| {
+                    format!("if a log object was deleted, writes after {zxid} are missing: this backup has no digests to show that")
+                });
+                return Ok(Restored { summary: replay.summary(), tree: replay.tree, highest, warning });
+            }
             Err(short) => {
                 // After `kubectl zk recover`, an older history may have zxids that the newest one lacks.
                 let lacks = matches!(target, Target::Zxid(zxid) if short.skipped || history.iter().all(|one| one.end() < zxid));

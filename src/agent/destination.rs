@@ -130,10 +130,9 @@ pub async fn drills(args: &DrillArgs, as_json: bool) -> anyhow::Result<()> {
         return verdict(all, as_json);
     }
     let name = name.ok_or_else(|| anyhow!("name the ensemble whose backups to restore"))?;
-    let tree = describe(
-        SystemClock::start().now(),
-        restore(&find(&bucket, name, uid).await?, target).await?.summary,
-    );
+    let restored = restore(&find(&bucket, name, uid).await?, target).await?;
+    let mut tree = describe(SystemClock::start().now(), restored.summary);
+    tree.warning = restored.warning.inspect(|warning| eprintln!("warning: {warning}"));
     if as_json {
         println!("{:#}", json!(tree));
     } else {

@@ -6,6 +6,7 @@ use std::time::Duration;
 use serde_json::json;
 use zk_store::log_piece;
 
+use super::ensemble::Ensemble;
 use super::oracle::at_once;
 use super::ports::Port;
 use super::run::{PACE, Run};
@@ -275,4 +276,27 @@ fn a_log_that_no_member_can_read_does_not_stop_new_backups() {
     run.pass(MINUTE * 2);
     let status = run.status();
     assert!(status.problem.is_none() && status.gap.is_some_and(|gap| gap.contains("corrupt")));
+}
+
+/// Fault: such a restore lacked the last write of an epoch, and did not say so.
+#[test]
+fn a_restore_warns_if_nothing_proves_the_end_of_an_epoch() {
+    for digests in [false, true] {
+        let run = Run::new(1);
+        let mut world = run.world.lock();
+        world.folders.clear();
+        world.ensemble = Ensemble::new(world.true_time(), digests);
+        world.write_format_1();
+        let folder = world.folders.keys().next_back().expect("a backup").clone();
+        let before = world.ensemble.states[world.ensemble.present()].zxid;
+        world.ensemble.elect(1);
+        world.write();
+        let txn = world.ensemble.states[world.ensemble.present()].txn.clone().expect("a write");
+        world.put(&format!("{folder}/log.{:x}", txn.zxid().0), log_piece::encode([&txn]).into());
+        drop(world);
+        let restored = run.oracle.restore(Target::End).expect("format 1 restores");
+        assert_eq!(restored.summary.zxid.0, txn.zxid().0);
+        let named = restored.warning.map(|warning| warning.contains(&format!("after {before}")));
+        assert_eq!(named, (!digests).then_some(true));
+    }
 }

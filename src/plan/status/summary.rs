@@ -134,6 +134,7 @@ pub fn data(status: &ZkEnsembleStatus) -> Vec<(&'static str, String)> {
             "Restored",
             format!("{} znodes at {}{}", tree.nodes, tree.zxid, written.unwrap_or_default()),
         ));
+        all.extend(tree.warning.clone().map(|warning| ("Warning", warning)));
     }
     all
 }
