@@ -56,6 +56,8 @@ fn warning(ensemble: &ZkEnsemble, survivor: &str) -> anyhow::Result<String> {
     text += "That also holds if a lost volume comes back later.\n";
     if status.members.iter().any(is_silent_voter) {
         text += "Turn lost nodes off first. If they are only cut off, their members can still take writes, which are LOST too.\n";
+        text += "For each node that is off, this saves a wait of 30 s:\n";
+        text += "  kubectl taint node NODE node.kubernetes.io/out-of-service=nodeshutdown:NoExecute\n";
     }
     let stored = status.backup.as_ref().and_then(|backup| zxid(backup.last_zxid.as_ref()?));
     if let Some(stored) = stored.filter(|stored| Some(*stored) > survivor.zxid.as_ref().and_then(zxid)) {

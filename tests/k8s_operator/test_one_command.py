@@ -10,6 +10,7 @@ from zkharness.incidents import discard_kept, obey, timed, wait_healed, wait_sho
 from zkharness.kubernetes import nodes_lost
 from zkharness.operators import WATCHES_NODES
 from zkharness.resources import LONG_MEMORY, ZkEnsemble
+from zkharness.runbook import Runbook
 from zkharness.servers import wait_until
 from zkharness.velero import OWNED, as_restored, restore_objects, saved_objects
 from zkharness.volumes import Volume
@@ -128,7 +129,7 @@ def test_two_damaged_volumes(operator, namespace, has_record, story):
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("are_zones", [False, True], ids=["nodes", "zones"])
 @WATCHES_NODES
-def test_two_lost_nodes_take_one_command(operator, namespace, are_zones, story):
+def test_two_lost_nodes_take_one_command(operator, namespace, are_zones, story, tmp_path):
     """Faults: the user deleted the nodes, two claims and two pods before the recovery. If each node was a zone, the recovery never ended."""
     spread = {"topologyKey": "kubernetes.io/hostname", "maxSkew": 1, "minDomains": 3, "whenUnsatisfiable": "DoNotSchedule"}
     zoo = ZkEnsemble(namespace, **({"podTemplate": {"topologySpreadConstraints": [spread]}} if are_zones else {})).apply().wait_rolled_out()
@@ -136,8 +137,12 @@ def test_two_lost_nodes_take_one_command(operator, namespace, are_zones, story):
     nodes = {pod["spec"]["nodeName"] for name, pod in pods.items() if name != leader}
     assert len(nodes - {pods[leader]["spec"]["nodeName"]}) == 2
     lost = [namespace.get("pvc", f"data-{name}")["spec"]["volumeName"] for name in pods if name != leader]
-    with writing(zoo.member_addresses(), 1, outage=True) as writers, nodes_lost(*nodes):
+    with writing(zoo.member_addresses(), 1, outage=True) as writers, nodes_lost(*nodes), contextlib.ExitStack() as taints:
         story.reach("two-lost-nodes")
+        # One of the two users skips this step, and so waits for DNS.
+        for node in () if are_zones else nodes:
+            Runbook(zoo, tmp_path).run("QuorumLost", "taint node", NODE=node)
+            taints.callback(namespace.kubectl, "taint", "node", node, "node.kubernetes.io/out-of-service-")
         printed = obey(zoo, f"recover zoo {leader}")
         assert all(part in printed for part in ["its claims are deleted", *lost]), printed
         if are_zones:

@@ -26,6 +26,7 @@ from zkharness.servers import member_facts, wait_until
 from zkharness.volumes import VOLUMES, Volume
 
 NOT_RUN = {
+    'kubectl taint node "$NODE" node.kubernetes.io/out-of-service=nodeshutdown:NoExecute': "test_one_command.py runs it from the page",
     'kubectl zk acknowledge "$ENSEMBLE" -n "$NAMESPACE"': "test_clone.py runs it from the page",
     """kubectl logs "$POD" -n "$NAMESPACE" | grep 'sequential names'""": "tests/incidents/test_trust.py finds that line",
     'kubectl top pod -l "app.kubernetes.io/instance=$ENSEMBLE" -n "$NAMESPACE"': "the test cluster has no metrics server",

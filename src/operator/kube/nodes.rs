@@ -3,6 +3,7 @@
 //! A working kubelet kills a pod that has not stopped by its deadline, and removes it at once. Without its node, a pod
 //! stays in the state Terminating until the node is back or deleted. So the planner does not wait for such a pod.
 
+use std::collections::BTreeSet;
 use std::future::ready;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -31,6 +32,10 @@ const LONG_OVERDUE: i64 = 300;
 /// Karpenter, its versions before 1.0, and the Cluster Autoscaler mark a node with these before they drain it. They do not cordon it.
 const AUTOSCALER_TAINTS: [&str; 3] =
     ["karpenter.sh/disrupted", "karpenter.sh/disruption", "ToBeDeletedByClusterAutoscaler"];
+
+/// A user or the cloud's controller sets one of these after a node has been turned off.
+const OFF_TAINTS: [&str; 2] =
+    ["node.kubernetes.io/out-of-service", "node.cloudprovider.kubernetes.io/shutdown"];
 
 /// How long [`Room`] is used before it is computed again. A large cluster has thousands of nodes.
 const ROOM_VALID: Duration = Duration::from_secs(30);
@@ -74,9 +79,22 @@ fn trouble(node: &Node) -> Option<&'static str> {
     ];
     let sign = SIGNS.into_iter().find(|(kind, status, _)| says(node, kind, status)).map(|(.., words)| words);
     let cordoned = node.spec.as_ref().and_then(|spec| spec.unschedulable) == Some(true);
-    let mut taints = node.spec.iter().flat_map(|spec| spec.taints.iter().flatten());
-    let is_removed = taints.any(|taint| AUTOSCALER_TAINTS.contains(&taint.key.as_str()));
+    let is_removed = has_taint(node, &AUTOSCALER_TAINTS);
     sign.or(cordoned.then_some("is cordoned")).or(is_removed.then_some("is being removed"))
+}
+
+fn has_taint(node: &Node, keys: &[&str]) -> bool {
+    node.spec
+        .iter()
+        .flat_map(|spec| spec.taints.iter().flatten())
+        .any(|taint| keys.contains(&taint.key.as_str()))
+}
+
+/// The nodes of lost pods that are declared to be off. A node that is only deleted may still run.
+pub(super) fn turned_off(ensemble: &ZkEnsemble, nodes: &Store<Node>) -> BTreeSet<String> {
+    let names = ensemble.status.iter().flat_map(|status| &status.lost_pods).map(|pod| &pod.node);
+    let is_off = |node: Arc<Node>| !is_ready(&node) && has_taint(&node, &OFF_TAINTS);
+    names.filter(|name| nodes.get(&ObjectRef::new(name)).is_some_and(is_off)).cloned().collect()
 }
 
 /// The name, the zone and the trouble of the pod's node.

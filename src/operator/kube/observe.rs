@@ -163,6 +163,7 @@ impl Cluster {
         now: Timestamp,
     ) -> Result<(), Error> {
         seen.observed.members = members(seen, now).await;
+        seen.observed.nodes_off = nodes::turned_off(ensemble, &self.nodes);
         for (id, pod) in &seen.pods {
             if let Some(member) = seen.observed.members.get_mut(id) {
                 member.node = nodes::node_of(pod, &self.nodes);

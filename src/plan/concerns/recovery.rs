@@ -6,7 +6,7 @@
 //!
 //! Voters whose volumes no node can use get new ones: first those that a quorum needs, and the others when it serves.
 //! Pods on nodes that do not answer may still run, and may be a quorum of their own when those nodes return. So they all go first, and
-//! no empty member votes while DNS may still lead clients to them.
+//! no empty member votes while DNS may still lead clients to them. A pod on a node that is declared to be off does not count.
 //! A voter whose data cannot be used keeps its files.
 //!
 //! Each refusal names what is missing. Data that only the lost members had is lost for good.
@@ -121,7 +121,12 @@ fn may_reach_old_quorum(scene: &Scene<'_>, voters: &[&Seat<'_>]) -> bool {
         let since = claim.map(|claim| claim.created_at).or(seat.observed.map(|pod| pod.created_at));
         since.is_none_or(|since| scene.now.duration_since(since).as_secs() <= DNS_SECONDS)
     };
-    let moved = || voters.iter().filter(has_moved);
+    let may_run = |seat: &&Seat<'_>| {
+        let lost = scene.ensemble.status.iter().flat_map(|status| &status.lost_pods);
+        let mut own = lost.filter(|pod| pod.member == seat.id.0).peekable();
+        own.peek().is_none() || own.any(|pod| !scene.observed.nodes_off.contains(&pod.node))
+    };
+    let moved = || voters.iter().filter(has_moved).filter(|seat| may_run(seat));
     moved().count() >= scene.view.membership.quorum() && moved().any(is_new)
 }
 

@@ -38,6 +38,8 @@ pub struct Observed {
     pub log_volumes: BTreeMap<MemberId, Volume>,
     /// Members that do not answer, and whose volumes only a node that does not answer can use, each with that node.
     pub cut_off: BTreeMap<MemberId, String>,
+    /// The nodes of lost pods that a user or the cloud has declared to be off.
+    pub nodes_off: BTreeSet<String>,
     /// Members whose pods have never started, because their nodes cannot mount their volumes.
     pub unmounted: BTreeSet<MemberId>,
     /// Members whose volumes only their own node can use, while a taint keeps new pods away from that node.
@@ -119,6 +121,7 @@ impl Observed {
             volumes: BTreeMap::new(),
             log_volumes: BTreeMap::new(),
             cut_off: BTreeMap::new(),
+            nodes_off: BTreeSet::new(),
             unmounted: BTreeSet::new(),
             tied: BTreeSet::new(),
             agent_runs: false,

@@ -17,6 +17,8 @@ pub(crate) struct Disks {
     pub(crate) resized_every: u64,
     /// Whether each volume is on a disk of its node.
     pub(crate) are_local: bool,
+    /// The lost nodes that are declared to be off.
+    pub(crate) nodes_off: std::collections::BTreeSet<String>,
     /// A storage class that does not exist.
     pub(crate) missing_class: Option<String>,
     /// Members measure their disks only every so many ticks.

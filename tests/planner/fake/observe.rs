@@ -37,6 +37,7 @@ impl Fake {
             volumes: self.volumes.clone(),
             log_volumes: self.log_volumes.clone(),
             cut_off: self.cut_off(),
+            nodes_off: self.disks.nodes_off.clone(),
             unmounted: self
                 .members
                 .iter()

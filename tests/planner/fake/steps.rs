@@ -86,7 +86,8 @@ impl Fake {
             self.check_no_member_copies(id);
             self.check_source(id, leader);
         }
-        self.deleted_by_force.extend(is_off.then_some(self.now));
+        let may_run = is_off && !self.disks.nodes_off.contains(&format!("node-{id}"));
+        self.deleted_by_force.extend(may_run.then_some(self.now));
         self.members.remove(&id);
         self.renew_volume(id);
         self.shelf.insert(id, Store { no_history: true, ..Store::default() });
