@@ -10,12 +10,11 @@ from pathlib import Path
 from urllib.request import urlopen
 
 from zkharness.clients import client
-from zkharness.places import REPO
+from zkharness.manual import blocks
 from zkharness.ports import free_port
 from zkharness.servers import JAVA, READY_TIMEOUT_S, Member, listens, member_facts, program, wait_until
 
-PAGE = (REPO / "docs/backup-rules.md").read_text()
-COMMANDS = [line.strip() for block in re.findall(r"```sh\n(.*?)```", PAGE, re.S) for line in block.strip().splitlines()]
+COMMANDS = [line.strip() for block in blocks("backup-rules.md") if block.language == "sh" for line in block.text.splitlines()]
 SETTINGS = {"tickTime": 200, "initLimit": 15, "syncLimit": 15, "maxSessionTimeout": 30_000, "preAllocSize": 64}
 INIT_LIMIT_S = SETTINGS["tickTime"] * SETTINGS["initLimit"] / 1000
 

@@ -4,7 +4,6 @@ import base64
 import contextlib
 import json
 import os
-import re
 import socket
 import ssl
 import subprocess
@@ -16,6 +15,7 @@ from zkharness.certificates import Authority, run
 from zkharness.charts import CHART, Release
 from zkharness.clients import client
 from zkharness.kubernetes import host_address, kubectl
+from zkharness.manual import blocks
 from zkharness.places import REPO
 from zkharness.resources import ZkEnsemble
 from zkharness.servers import wait_until
@@ -23,7 +23,7 @@ from zkharness.servers import wait_until
 pytestmark = pytest.mark.timeout(600)
 
 # The authority, and the certificate of a client.
-MANUAL = "---\n".join(re.findall(r"```yaml\n(.*?)```", (REPO / "docs/tls.md").read_text(), re.S))
+MANUAL = "---\n".join(block.text for block in blocks("tls.md") if block.language == "yaml")
 SECURE_PORT = 2281
 
 

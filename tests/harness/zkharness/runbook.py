@@ -2,15 +2,17 @@
 
 import re
 import subprocess
+from itertools import groupby
 
 from .kubernetes import user_environment
+from .manual import blocks
 from .places import REPO
 
 PAGE = (REPO / "docs/runbook.md").read_text()
 # The commands by the heading of their section. Each line of a code block is one command.
 COMMANDS = {
-    section.partition("\n")[0]: [line.strip() for line in "".join(re.findall(r"^ *```\w*\n(.*?)^ *```", section, re.M | re.S)).splitlines()]
-    for section in re.split(r"^#+ ", PAGE, flags=re.M)[1:]
+    heading: [line.strip() for block in section for line in block.text.splitlines()]
+    for heading, section in groupby(blocks("runbook.md"), lambda block: block.heading)
 }
 TIMEOUT_S = 120
 
