@@ -69,7 +69,18 @@ def test_the_recipes_of_kazoo_work_in_a_chroot(logins, chroot, prefix):
             assert [type(result) for result in both.commit()] == [RolledBackError, NoAuthError] and not zk.exists("/apps/a/inside")
 
 
-def test_a_host_does_not_start_with_a_confinement_that_would_not_work(tmp_path):
-    member = Member(tmp_path, OURS, settings={"enforceChroots": "true"})
+@pytest.mark.parametrize("schemes", ["", "digest,chroot", "chroot,ip"])
+def test_a_host_does_not_start_with_a_confinement_that_would_not_work(tmp_path, schemes):
+    """Fault: beside `digest`, a mistyped or expired password gave more access than the right one."""
+    required = {"enforce.auth.enabled": "true", "enforce.auth.schemes": schemes} if schemes else {}
+    member = Member(tmp_path, OURS, settings={"enforceChroots": "true"} | required)
     done = subprocess.run(command(OURS, member.config), capture_output=True, text=True, timeout=60)
     assert done.returncode == 2 and "add chroot to enforce.auth.schemes" in done.stdout + done.stderr
+
+
+@pytest.mark.parametrize("before", ["-Downer=o'brien", '-Downer="a', "-Downer='a b'"])
+def test_no_quote_hides_a_required_login(tmp_path, monkeypatch, before):
+    """Fault: a lone quote hid all later flags, and the server ran without logins."""
+    monkeypatch.setenv("JAVA_TOOL_OPTIONS", f"{before} -Dzookeeper.sessionRequireClientSASLAuth=true")
+    done = subprocess.run(command(OURS, Member(tmp_path, OURS).config), capture_output=True, text=True, timeout=60)
+    assert done.returncode == 2 and "JAVA_TOOL_OPTIONS: sessionRequireClientSASLAuth" in done.stderr and "add authProvider.1=" in done.stderr

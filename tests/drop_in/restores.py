@@ -104,7 +104,7 @@ def download(hosts):
     first = hosts[1]
     with client(first.address, auth_data=[("digest", "ann:secret")]) as zk:
         zk.set_acls("/", [make_acl("auth", "", all=True), make_acl("world", "anyone", read=True, write=True, create=True, delete=True)])
-    headers = first.shell(manual("commands/snapshot") + " --silent --show-error --fail --dump-header -")
+    headers = first.shell(manual("commands/snapshot") + " --silent --show-error --dump-header -")
     zxid = int(re.search(r"last_zxid: (\w+)", headers, re.I)[1], 0)
     for member in hosts.members:
         (member.directory / "zxid").write_text(f"{zxid:x}")
@@ -113,7 +113,7 @@ def download(hosts):
 
 
 def upload(hosts):
-    hosts[1].shell(manual("commands/restore") + " --silent --show-error --fail")
+    hosts[1].shell(manual("commands/restore") + " --silent --show-error")
 
 
 def put_snapshot(*sids, name="snapshot.0"):

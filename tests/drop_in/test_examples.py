@@ -128,6 +128,9 @@ def test_an_ensemble_begins_by_the_command_that_its_members_name(members):
     wait_until(lambda: all(map(warnings, members)), 30, "each member warns that it cannot vote")
     assert not any(member.mode() for member in members)
     for member in members:
+        # Fault: a person is slower than the election, and the last member then refused the command.
+        if member is members[-1]:
+            member.wait_ready(30)
         run(server_binary(), "initialize", member.config)
     assert_serve(members)
     assert [len(warnings(member)) for member in members] == [1] * len(members)

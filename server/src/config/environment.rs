@@ -109,11 +109,13 @@ pub(super) fn jvm_flags(variable: &'static str) -> Vec<(&'static str, String)> {
     let mut all = Vec::new();
     for name in ["JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS", variable, "JVMFLAGS", "_JAVA_OPTIONS"] {
         let (mut words, mut quote) = (vec![String::new()], None);
-        for letter in std::env::var(name).unwrap_or_default().chars() {
+        let text = std::env::var(name).unwrap_or_default();
+        for (at, letter) in text.char_indices() {
+            // A JVM knows quotes in its own variables. The shell of a script does not. A lone quote must not hide the later flags.
+            let opens = || name.ends_with("_OPTIONS") && text.rfind(letter) > Some(at);
             match letter {
                 _ if quote == Some(letter) => quote = None,
-                // A JVM knows quotes in its own variables. The shell of a script does not.
-                '"' | '\'' if quote.is_none() && name.ends_with("_OPTIONS") => quote = Some(letter),
+                '"' | '\'' if quote.is_none() && opens() => quote = Some(letter),
                 _ if quote.is_none() && letter.is_whitespace() => words.push(String::new()),
                 _ => words.iter_mut().next_back().into_iter().for_each(|word| word.push(letter)),
             }

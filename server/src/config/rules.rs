@@ -57,9 +57,11 @@ pub(super) fn read_rules(settings: &mut Settings, client: &ClientPortConfig) -> 
 
 /// The operator requires logins only in the last step of a rollout, and has a condition for this mistake. So its members only warn.
 pub(super) fn check_confinement(settings: &mut Settings, rules: &Rules, has_operator: bool) {
-    if rules.enforce_chroots && !rules.required_schemes.contains(&CHROOT_SCHEME.into()) {
-        let text =
-            "enforceChroots has no effect: set enforce.auth.enabled, and add chroot to enforce.auth.schemes";
+    let accepts = |scheme: &str| rules.required_schemes.contains(&scheme.into());
+    // Each client has an address, and any password is a login of the scheme digest.
+    if rules.enforce_chroots && (!accepts(CHROOT_SCHEME) || accepts("digest") || accepts("ip")) {
+        let text = "enforceChroots would not confine a client with a wrong password: set enforce.auth.enabled, add chroot to \
+                    enforce.auth.schemes, and remove digest and ip from it";
         let (report, place) =
             (if has_operator { Settings::warn } else { Settings::error }, settings.place("enforceChroots"));
         report(settings, place, text.to_owned());
@@ -107,18 +109,25 @@ fn read_required_schemes(settings: &mut Settings, digest: bool) -> Vec<Arc<str>>
     let x509 = has_provider(settings, X509_PROVIDER) || settings.asks_for_tls(Side::Client);
     let sasl = has_provider(settings, SASL_PROVIDER);
     let key = has_provider(settings, KEY_PROVIDER);
-    let available = [
-        ("ip", true),
-        ("digest", digest),
-        (CHROOT_SCHEME, digest),
-        ("key", key),
-        ("sasl", sasl),
-        ("x509", x509),
-    ];
+    let origin = if settings.flag("sessionRequireClientSASLAuth") {
+        "sessionRequireClientSASLAuth"
+    } else {
+        "enforce.auth.schemes"
+    };
+    let provider = |class| format!("add authProvider.1=org.apache.zookeeper.server.auth.{class}");
     for scheme in &schemes {
-        if !available.contains(&(&**scheme, true)) {
-            let text = format!("enforce.auth.schemes: the scheme {scheme:?} is not available here");
-            settings.error(settings.place("enforce.auth.schemes"), text);
+        let (is_available, remedy) = match &**scheme {
+            "digest" | CHROOT_SCHEME => (digest, "set DigestAuthenticationProvider.enabled=true".to_owned()),
+            "key" => (key, provider(KEY_PROVIDER)),
+            "sasl" => (sasl, provider(SASL_PROVIDER)),
+            "x509" => (x509, provider(X509_PROVIDER)),
+            other => (other == "ip", "use chroot, digest, ip, key, sasl or x509".to_owned()),
+        };
+        if !is_available {
+            settings.error(
+                settings.place(origin),
+                format!("{origin}: the scheme {scheme:?} is not available here: {remedy}"),
+            );
         }
     }
     schemes

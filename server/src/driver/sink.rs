@@ -10,7 +10,7 @@ use tracing::{debug, error, info, warn};
 use zk_core::acts::{ActId, Done, Refusal};
 use zk_core::audit::Audited;
 use zk_core::config::TreeAge;
-use zk_core::effect::{ClientMessage, Effect, HaltReason, IoId, Observation, PersistOp, Sink};
+use zk_core::effect::{ClientMessage, Effect, HaltReason, IoId, Observation, PersistOp, Sink, SyncMode};
 use zk_core::facts::Role;
 use zk_core::input::{ConnId, LinkId};
 use zk_core::watch::EventKind;
@@ -310,7 +310,8 @@ impl DriverSink {
             Observation::EpochAccepted(new) => info!(epoch = new.get(), after_epoch, "acceptedEpoch written"),
             Observation::EpochCurrent(new) => info!(epoch = new.get(), after_epoch, "currentEpoch written"),
             Observation::Synchronizing { peer, mode, from, to } => {
-                info!(peer = peer.0, %mode, %from, %to, after_epoch, "synchronizing a learner");
+                let from = (mode != SyncMode::Snap).then(|| tracing::field::display(from));
+                info!(peer = peer.0, %mode, from, %to, after_epoch, "synchronizing a learner");
             }
             Observation::Serving { epoch, zxid } => info!(epoch = epoch.get(), %zxid, after_epoch, "serving"),
             Observation::LeftRole { why, .. } => warn!(reason = why, after_epoch, "left role"),

@@ -74,7 +74,10 @@ fn directories(dir: &Path, log_dir: Option<PathBuf>) -> Option<StoreConfig> {
     config.log_dir = log_dir.unwrap_or_else(|| dir.to_owned());
     for dir in [&config.data_dir, &config.log_dir] {
         if !dir.join(VERSION_DIR).is_dir() {
-            error!("{} is not a data directory: there is no {VERSION_DIR} in it", dir.display());
+            error!(
+                "{} is not a data directory: there is no {VERSION_DIR} in it. If it has the files themselves, give it that name, and pass its parent",
+                dir.display()
+            );
             return None;
         }
     }

@@ -8,9 +8,11 @@ use crate::observation::view::View;
 pub(super) fn conflicts(spec: &ZkEnsembleSpec) -> Option<Verdict> {
     let (tls, required) = (spec.tls.as_ref(), spec.auth.as_ref().is_some_and(|auth| auth.required));
     let client = tls.and_then(|tls| tls.client.as_ref());
+    let lists =
+        |scheme| spec.config.get("enforce.auth.schemes").is_some_and(|schemes| schemes.contains(scheme));
     let accepts_chroots =
         spec.auth.as_ref().is_some_and(|auth| auth.also_accept.contains(&zk_crd::Login::ZkNode))
-            || spec.config.get("enforce.auth.schemes").is_some_and(|schemes| schemes.contains("chroot"));
+            || lists("chroot");
     let why = |key: &str, value: &str| match key {
         "enforce.auth.enabled" if required && value == "true" => {
             Some("beside spec.auth.required: use spec.auth.alsoAccept")
@@ -21,6 +23,9 @@ pub(super) fn conflicts(spec: &ZkEnsembleSpec) -> Option<Verdict> {
         "allowSaslFailedClients" if required && value == "true" => Some("beside spec.auth.required"),
         "enforceChroots" if value == "true" && !accepts_chroots => {
             Some("without ZkNode in spec.auth.alsoAccept")
+        }
+        "enforceChroots" if value == "true" && !required && (lists("digest") || lists("ip")) => {
+            Some("for a wrong password, while enforce.auth.schemes has digest or ip")
         }
         "superUser" | "letAnySaslUserDoX" if spec.auth.is_none() => Some("without spec.auth"),
         "X509AuthenticationProvider.superUser"

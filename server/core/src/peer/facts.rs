@@ -18,7 +18,7 @@ impl Peer {
     /// A consistent view of this peer.
     pub fn facts(&self) -> Facts {
         let base = &self.base;
-        let waits = self.waits.clone().filter(|_| self.census_deadline().is_some());
+        let waits = self.present_wait();
         // To an operator, files that wait for other voters are data that the member cannot use.
         let unsure = waits.clone().filter(|_| !base.standing.no_history() && !base.has_empty_history());
         Facts {

@@ -154,6 +154,11 @@ impl Peer {
         finding
     }
 
+    /// Why this member cannot vote. The last reason ends with the election.
+    pub(super) fn present_wait(&self) -> Option<Arc<str>> {
+        self.waits.clone().filter(|_| self.census_deadline().is_some())
+    }
+
     pub(super) fn ask_all(&self, parts: &mut CtxParts<'_>) {
         for voter in self.base.quorum().voters().into_iter().filter(|voter| *voter != self.base.my_id()) {
             self.ask(parts, voter);
