@@ -37,7 +37,7 @@ pub fn print(config: &Config, as_json: bool, out: &mut dyn Write) -> anyhow::Res
     let answer = ask(host, address.port, secure);
     // Probes look for words such as `leader` on standard output, so the reason goes only into the error.
     let verdict = if answer.is_ok() { "It does not serve clients" } else { "It is probably not running" };
-    let mode = answer.and_then(|mode| mode.with_context(|| why_not_serving(&config.storage.data_dir)));
+    let mode = answer.and_then(|mode| mode.with_context(|| why_not_serving(config)));
     if as_json {
         let (name, error) = (
             mode.as_ref().ok().map(|line| &line[MODE.len()..]),
@@ -56,16 +56,17 @@ pub fn print(config: &Config, as_json: bool, out: &mut dyn Write) -> anyhow::Res
 }
 
 /// Asks the member on its control socket.
-fn why_not_serving(data_dir: &Path) -> String {
+fn why_not_serving(config: &Config) -> String {
     let ask = || {
-        let answer = over_socket(data_dir, &serde_json::to_vec(&Question::State)?, TIMEOUT)?;
+        let answer = over_socket(&config.storage.data_dir, &serde_json::to_vec(&Question::State)?, TIMEOUT)?;
         anyhow::Ok(serde_json::from_slice::<Reply<State>>(&answer)?)
     };
     match ask() {
         Ok(Ok(State { obstacle: Some(obstacle), .. })) => format!("the server {obstacle}"),
         Ok(Ok(State { synced: true, .. })) => "the server has just begun to serve: ask again".to_owned(),
         Ok(Ok(_)) => {
-            "the server has no quorum: start the other voters, or run `zk-server why election`".to_owned()
+            let file = config.file.as_deref().unwrap_or(Path::new("zoo.cfg")).display();
+            format!("the server has no quorum: start the other voters, or run `zk-server why election --config {file}`")
         }
         _ => "the server does not serve clients: to see why, read its log. If it is zk-server, run this command as its user"
             .to_owned(),

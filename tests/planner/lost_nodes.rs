@@ -191,6 +191,12 @@ fn a_node_that_is_found_lost_is_no_good_news() {
     let now = fake.run(2).status.problems;
     assert_eq!(fake.events.iter().map(|event| &event.reason).collect::<Vec<_>>(), ["NodeLost"]);
     assert!(zk_plan::status::events::ended(&before, &now).all(|problem| problem.member.is_none()));
+    let of_member = zk_plan::status::events::begun(&before, &now).filter(|(new, _)| new.member.is_some());
+    assert_eq!(
+        of_member.map(|(_, old)| old.is_some()).collect::<Vec<_>>(),
+        [true],
+        "it does not begin twice"
+    );
 }
 
 /// The fake fails the story if DNS can lead clients to a quorum of pods that may still run.

@@ -189,9 +189,8 @@ fn cause(leader: Option<i64>, accounts: &[(i64, &Absence)], name: &dyn Fn(i64) -
         Cause::NoQuorum if any(&|absence| absence.stood_still_ms > 0) => {
             format!("followers of {leader} did not run: their processes were frozen or got no CPU")
         }
-        Cause::NoQuorum
-            if any(&|absence| matches!(absence.cause, Cause::LeaderSilent | Cause::LeaderClosed)) =>
-        {
+        // A closed connection proves nothing, because a leader without a quorum closes those of its last followers.
+        Cause::NoQuorum if any(&|absence| absence.cause == Cause::LeaderSilent) => {
             format!("the network failed: {leader} and its followers ran, and did not hear each other")
         }
         Cause::NoQuorum => {
@@ -284,6 +283,8 @@ mod tests {
             absence(Cause::Started, 100, None),
             absence(Cause::Fenced, 900, None),
             absence(Cause::NoQuorum, 800, None),
+            // Fault: for this last follower, the cause pointed to the network.
+            absence(Cause::LeaderClosed, 800, None),
         ];
         assert_eq!(
             told(&all),

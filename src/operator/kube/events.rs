@@ -5,7 +5,8 @@ use kube::Resource as _;
 use kube::runtime::events::{self, EventType, Recorder, Reporter};
 use tracing::{info, warn};
 use zk_crd::{ZkEnsemble, ZkEnsembleStatus};
-use zk_plan::status::events::{ended, only_in};
+use zk_plan::status::events::{begun, ended};
+use zk_plan::status::summary;
 use zk_plan::template::objects::MANAGER;
 
 use super::Cluster;
@@ -73,7 +74,12 @@ pub(super) fn log_problems(
     before: Option<&ZkEnsembleStatus>,
     status: &ZkEnsembleStatus,
 ) {
+    let known_repair = ensemble.status.as_ref().and_then(|old| old.last_repair.as_ref());
     let (namespace, ensemble) = (&ensemble.metadata.namespace, ensemble.name());
+    // A member can heal between two passes, and then has had no problem.
+    if let Some(repair) = status.last_repair.as_ref().filter(|new| Some(*new) != known_repair) {
+        warn!(namespace, ensemble, repair = summary::repair(repair), "member repaired");
+    }
     let before = before.map(|before| before.problems.as_slice()).unwrap_or_default();
     for ended in ended(before, &status.problems) {
         info!(
@@ -85,11 +91,12 @@ pub(super) fn log_problems(
             "problem ended"
         );
     }
-    for new in only_in(&status.problems, before) {
+    for (new, old) in begun(before, &status.problems) {
+        let (was, verb) = (old.map(|old| &old.reason), if old.is_some() { "changed" } else { "began" });
         let (reason, pod, problem) = (&new.reason, &new.member, new.to_string());
         match new.urgent {
-            true => warn!(namespace, ensemble, reason, pod, problem, "problem began"),
-            false => info!(namespace, ensemble, reason, pod, problem, "problem began"),
+            true => warn!(namespace, ensemble, reason, was, pod, problem, "problem {verb}"),
+            false => info!(namespace, ensemble, reason, was, pod, problem, "problem {verb}"),
         }
     }
 }

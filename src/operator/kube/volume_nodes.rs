@@ -136,8 +136,9 @@ fn mark(observed: &mut Observed, id: MemberId, pod: &Pod, reach: Reach) {
         Reach::Tainted { node } => {
             observed.tied.insert(id);
             if has_no_node {
-                let detail =
-                    format!("only node {node} can use its volume, and that node is cordoned or has a taint");
+                let detail = format!(
+                    "only node {node} can use its volume, and that node is cordoned or has a taint: run `kubectl uncordon {node}`, or remove the taint"
+                );
                 member.process = Process::Failed { detail };
             }
         }

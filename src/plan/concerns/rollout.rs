@@ -259,7 +259,7 @@ fn dead(view: &View<'_>, observed: &Observed, now: Timestamp) -> Option<Rollout>
         return Some(Rollout::idle(Phase::Waiting, Some(seat.id), message));
     }
     let act = |chosen: &[&Seat<'_>]| {
-        let reason = "its process ended at an old revision";
+        let reason = "it does not run, and has an old revision";
         let steps = chosen.iter().filter_map(|seat| restart(seat, None, reason)).collect();
         Some(Rollout::act(Phase::Progressing, steps, &view.names))
     };

@@ -25,9 +25,7 @@ pub struct TooSmall {
 impl TooSmall {
     pub(super) fn find(ensemble: &ZkEnsemble, observed: &Observed) -> Option<Self> {
         let resources = ensemble.spec.resources.as_ref()?;
-        let text = &resources.limits.as_ref()?.get("memory")?.0;
-        // Kubernetes takes 0 for no limit.
-        let limit = bytes(text).filter(|limit| *limit > 0)?;
+        let (text, limit) = limit_of(ensemble)?;
         let is_overridden = OVERRIDES.iter().any(|key| ensemble.spec.config.contains_key(*key));
         let room =
             if is_overridden { limit } else { MemoryBudget::of(usize::try_from(limit).ok()?).data as u64 };
@@ -57,4 +55,18 @@ impl TooSmall {
 
 fn bytes(amount: &str) -> Option<u64> {
     u64::try_from(thousandths(amount)?.1.div_ceil(1000)).ok()
+}
+
+/// A sentence if no container starts within the limit. The kubelet then reports a full disk, or a sandbox that has failed.
+pub(crate) fn below_any_process(ensemble: &ZkEnsemble) -> Option<String> {
+    let (text, _) = limit_of(ensemble).filter(|(_, limit)| *limit < 8 << 20)?;
+    Some(format!(
+        "Cause: limits.memory in spec.resources ({text}) is too small for any process. Write a size such as 512Mi."
+    ))
+}
+
+/// The limit as the user wrote it, and in bytes. Kubernetes takes 0 for no limit.
+fn limit_of(ensemble: &ZkEnsemble) -> Option<(&str, u64)> {
+    let text = &ensemble.spec.resources.as_ref()?.limits.as_ref()?.get("memory")?.0;
+    Some((text, bytes(text).filter(|limit| *limit > 0)?))
 }

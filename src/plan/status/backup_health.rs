@@ -58,7 +58,11 @@ pub fn verdict(report: Result<&Report, &str>, status: &BackupStatus) -> Verdict 
     let restorable = report.settled && status.first_recoverability_point.is_some();
     let failure = if let Some(problem) = report.problem.clone() {
         let damaged = report.settled && !restorable && status.damaged_backups > 0;
-        Some((if damaged { Reason::BackupDamaged } else { Reason::BackupFailed }, problem))
+        Some(if damaged {
+            (Reason::BackupDamaged, problem)
+        } else {
+            (Reason::BackupFailed, format!("the backup fails: {problem}"))
+        })
     } else if report.copy_age_seconds.is_some_and(|age| age > STALE_SECONDS) {
         let why = "check the store, the members and the log of the agent";
         Some((

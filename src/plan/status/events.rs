@@ -76,9 +76,13 @@ impl Announced {
     }
 }
 
-/// The problems of `status` that `other` lacks. The log has each problem when it begins, and when it ends.
-pub fn only_in<'a>(status: &'a [Problem], other: &'a [Problem]) -> impl Iterator<Item = &'a Problem> {
-    status.iter().filter(|one| other.iter().all(|it| (&it.reason, &it.member) != (&one.reason, &one.member)))
+/// The problems with a new reason, each with the problem that it continues. So each one in the log begins once and ends once.
+pub fn begun<'a>(
+    before: &'a [Problem],
+    now: &'a [Problem],
+) -> impl Iterator<Item = (&'a Problem, Option<&'a Problem>)> {
+    let all = now.iter().map(|new| (new, before.iter().find(|old| kinds::goes_on(old, new))));
+    all.filter(|(new, old)| old.is_none_or(|old| old.reason != new.reason))
 }
 
 /// The problems that have ended.

@@ -8,6 +8,7 @@ use super::wording::age;
 
 /// Seconds within which an operator that runs reports that the readiness of a pod has changed.
 const GRACE_SECONDS: i64 = 15;
+const NO_QUORUM: &str = "The other voters are no quorum, so the ensemble probably serves no clients.";
 
 /// One line for each pod that has changed since the operator wrote the status, and contradicts it.
 pub(super) fn changes(ensemble: &ZkEnsemble, pods: &[Pod], now: Timestamp) -> Vec<String> {
@@ -21,6 +22,9 @@ pub(super) fn changes(ensemble: &ZkEnsemble, pods: &[Pod], now: Timestamp) -> Ve
         })?;
         let (is_ready, since) = readiness(pod)?;
         let state = match (is_ready, member.joined) {
+            (false, true) if pod.spec.as_ref().is_some_and(|spec| spec.node_name.is_none()) => {
+                "not ready, and has no node"
+            }
             (false, true) => "not ready",
             // While others serve, the status need not change for a ready pod that the operator cannot reach.
             (true, false) if is_down && member.voter => "ready",
@@ -30,7 +34,11 @@ pub(super) fn changes(ensemble: &ZkEnsemble, pods: &[Pod], now: Timestamp) -> Ve
             since > status.renewed_at.as_ref()?.0 && now.duration_since(since).as_secs() >= GRACE_SECONDS;
         is_missed.then(|| format!("{} is {state} ({}).", member.name, age(since, now)))
     };
-    status.members.iter().filter_map(line).collect()
+    let failed = status.members.iter().filter(|it| it.voter && it.joined && line(it).is_some()).count();
+    let voters = status.members.iter().filter(|it| it.voter);
+    let has_quorum = 2 * (voters.clone().filter(|it| it.joined).count() - failed) > voters.count();
+    let outage = (failed > 0 && !has_quorum).then(|| NO_QUORUM.to_owned());
+    status.members.iter().filter_map(line).chain(outage).collect()
 }
 
 /// Whether the pod is ready, and since when that holds.
@@ -80,8 +88,8 @@ mod tests {
 
     #[test]
     fn a_pod_that_failed_after_the_status_is_named() {
-        assert_eq!(lines(true, "prod", Some("False"), 11), ["zoo-0 is not ready (29 s)."]);
-        assert_eq!(lines(true, "prod", None, 25), ["zoo-0 is not ready (15 s)."]);
+        assert_eq!(lines(true, "prod", Some("False"), 11), ["zoo-0 is not ready (29 s).", NO_QUORUM]);
+        assert_eq!(lines(true, "prod", None, 25), ["zoo-0 is not ready (15 s).", NO_QUORUM]);
     }
 
     /// Fault: the status said "not serving" of an ensemble that had come back while the operator was down.

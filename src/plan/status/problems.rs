@@ -12,6 +12,7 @@ use crate::concerns::{deleted_claims, recovery, resync, storage, storage_class};
 use crate::membership::MemberId;
 use crate::observation::facts::{MemberFacts, in_resync};
 use crate::observation::loss::Loss;
+use crate::observation::memory_limit::below_any_process;
 use crate::observation::observed::Process;
 use crate::observation::view::{Leadership, Seat, Standing, View};
 
@@ -55,6 +56,7 @@ pub(super) fn list(scene: &Scene<'_>, lost: Option<&LostWrites>) -> Vec<Problem>
         let counts = has_begun
             || seat.standing == Standing::Dead
             || awaits_volume(scene, seat)
+            || lacks_memory(scene, seat).is_some()
             || seat.loss.is_some()
             || seat.unusable();
         let failed = seat.facts().and_then(|facts| resync::failure(seat, facts));
@@ -201,9 +203,16 @@ fn awaits_volume(scene: &Scene<'_>, seat: &Seat<'_>) -> bool {
     scene.observed.volumes_of(seat.id).any(|volume| volume.capacity == 0 && is_late(volume.created_at))
 }
 
+/// Only a new ensemble gets such a limit. A rollout refuses it.
+fn lacks_memory(scene: &Scene<'_>, seat: &Seat<'_>) -> Option<String> {
+    let is_silent_pod = seat.observed.is_some_and(|member| member.node.is_some() && member.facts.is_none());
+    below_any_process(scene.ensemble).filter(|_| is_silent_pod && scene.observed.membership.is_none())
+}
+
 fn of_member(scene: &Scene<'_>, seat: &Seat<'_>) -> Option<Found> {
     let (reason, state) = state(scene, seat)?;
     let detail = match (reason, seat.observed.map(|member| &member.process)) {
+        _ if let Some(cause) = lacks_memory(scene, seat) => cause,
         (_, Some(Process::Stranded { needs })) => format!("No node has {needs}."),
         (_, Some(Process::Failed { detail })) if matches!(seat.loss, None | Some(Loss::Unmounted(_))) => {
             // The claim of a pod that the scheduler refuses for another reason only waits for that pod.

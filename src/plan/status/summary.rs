@@ -139,7 +139,8 @@ pub fn data(status: &ZkEnsembleStatus) -> Vec<(&'static str, String)> {
     all
 }
 
-pub(super) fn repair(LastRepair { member, cause, time }: &LastRepair) -> String {
+#[must_use]
+pub fn repair(LastRepair { member, cause, time }: &LastRepair) -> String {
     format!("{member} had {cause} at {:.0}", time.0)
 }
 

@@ -8,12 +8,12 @@ use zk_crd::{MemberStatus, Phase, ZkEnsemble};
 use zk_plain::{Plain, table};
 
 use super::wording::shortened;
-use super::{missed, summary};
+use super::{kinds, missed, summary};
 
 /// An operator that does not run, or gets no answers from the API server, cannot say so in the status.
 const OUTDATED: &str = "the operator has not processed the last change: if this stays, check that its pod is ready, and read its log";
-const MISSED: &str =
-    "The operator has not reported that, so the rest is out of date. Check that the operator runs.";
+const MISSED: &str = "The operator has not reported that, so the rest is out of date. Check that the operator runs:\n    \
+     kubectl get pods --all-namespaces -l app.kubernetes.io/name=zk-operator";
 
 const HEADER: [&str; 11] =
     ["MEMBER", "ID", "ROLE", "EPOCH", "ZXID", "LAG", "DISK", "REVISION", "RESTARTS", "NODE", "STATE"];
@@ -38,9 +38,9 @@ pub fn text(ensemble: &ZkEnsemble, pods: &[Pod], now: Timestamp) -> String {
     let _ = write!(text, "{namespace}/{}: ", ensemble.name());
     let missed = missed::changes(ensemble, pods, now);
     let mut concerns = summary::concerns(&status, &ensemble.in_namespace("kubectl"), now);
+    let has_cause = status.problems.iter().any(|it| it.urgent || kinds::is_absence(it));
     // A new ensemble has no figures that help.
-    if !ensemble.has_begun() && status.migration.is_none() && !status.problems.is_empty() && missed.is_empty()
-    {
+    if !ensemble.has_begun() && status.migration.is_none() && has_cause && missed.is_empty() {
         figures = vec![concerns.remove(0).1];
     }
     let _ = if missed.is_empty() {
