@@ -95,8 +95,8 @@ fn the_oracle_finds_a_status_that_hides_or_invents_a_cause() {
 #[test]
 fn a_first_install_with_thousandths_of_a_byte_names_the_limit() {
     let mut fake = Fake::new(ensemble(3, 0));
-    fake.edit(2001, Quality::Hangs);
     fake.spec().resources = serde_json::from_str(r#"{"limits":{"memory":"512m"}}"#).expect("resources");
+    fake.edit(2001, Quality::Hangs);
     fake.run(20);
     let text = zk_plan::status::text::text(&fake.ensemble, &[], fake.now);
     let first = text.lines().next().unwrap_or_default();
