@@ -184,6 +184,12 @@ def test_a_first_install_with_a_wrong_class_names_it(operator, namespace, story)
     wait_until(lambda: re.search("Warning.*zkensemble/zoo.*storage class standrad", namespace.kubectl("get", "events")), 60, "the event", pause_s=1)
 
 
+def test_a_first_install_with_thousandths_of_a_byte_names_the_limit(operator, namespace, story):
+    zoo = ZkEnsemble(namespace, resources={"requests": {"memory": "512m"}, "limits": {"memory": "512m"}}).apply()
+    story.reach("first-memory")
+    zoo.apply(resources={"requests": {"memory": "128Mi"}, "limits": {"memory": "512Mi"}}).wait_rolled_out()
+
+
 def test_a_first_install_with_a_missing_secret_names_it(operator, namespace, story):
     ZkEnsemble(namespace, tls={"client": {"secretName": "missing"}}).apply()
     story.reach("first-secret")
