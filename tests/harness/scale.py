@@ -319,7 +319,9 @@ def measure(options, folder, kubeconfig):
 
 def operate(program, options, folder, config, kubelet):
     api = kubelet.api
-    command = [program, "run", "--lease-namespace", "default", "--admin-address", f"127.0.0.1:{free_port()}"]
+    # A released operator exits if the busy API server delays its lease.
+    lease = "--leader-elect=false" if options.before else "--lease-namespace=default"
+    command = [program, "run", lease, "--admin-address", f"127.0.0.1:{free_port()}"]
     with open(folder / "operator.log", "wb") as log:
         operator = subprocess.Popen(command, env={**os.environ, "KUBECONFIG": str(config)}, stderr=log, stdout=log)
     try:
