@@ -78,9 +78,16 @@ def test_a_host_does_not_start_with_a_confinement_that_would_not_work(tmp_path, 
     assert done.returncode == 2 and "add chroot to enforce.auth.schemes" in done.stdout + done.stderr
 
 
-@pytest.mark.parametrize("before", ["-Downer=o'brien", '-Downer="a', "-Downer='a b'"])
-def test_no_quote_hides_a_required_login(tmp_path, monkeypatch, before):
-    """Fault: a lone quote hid all later flags, and the server ran without logins."""
-    monkeypatch.setenv("JAVA_TOOL_OPTIONS", f"{before} -Dzookeeper.sessionRequireClientSASLAuth=true")
+@pytest.mark.parametrize(
+    ("flags", "warns"),
+    [("-Downer=o'brien {}", True), ("-Downer=o'brien {} -Dx='a b'", True), ('-Downer="a "{}"', True), ('"{}', True), ("-Downer='a b' {}", False)],
+)
+def test_no_quote_hides_a_required_login(tmp_path, make_ensemble, monkeypatch, flags, warns):
+    """Fault: a lone quote hid later flags, and the server ran without logins."""
+    monkeypatch.setenv("JAVA_TOOL_OPTIONS", flags.format("-Dzookeeper.sessionRequireClientSASLAuth=true"))
     done = subprocess.run(command(OURS, Member(tmp_path, OURS).config), capture_output=True, text=True, timeout=60)
     assert done.returncode == 2 and "JAVA_TOOL_OPTIONS: sessionRequireClientSASLAuth" in done.stderr and "add authProvider.1=" in done.stderr
+    monkeypatch.setenv("JAVA_TOOL_OPTIONS", flags.format("-Dx=y"))
+    ensemble = make_ensemble([OURS])
+    ensemble.start()
+    assert ("a quote is not closed" in ensemble[1].log.read_text()) == warns

@@ -84,11 +84,8 @@ pub fn load_for_proxy(
 }
 
 fn collect(file: Option<PathBuf>, defines: Vec<String>) -> Result<Settings, Vec<Diagnostic>> {
-    let sources = Sources {
-        defines,
-        env_flags: super::environment::jvm_flags("CLIENT_JVMFLAGS"),
-        ..Sources::default()
-    };
+    let sources =
+        Sources { defines, env_flags: super::JvmFlags::read("CLIENT_JVMFLAGS"), ..Sources::default() };
     let mut all = sources.properties_outside_the_file();
     let name = file.as_ref().map_or_else(|| "-D".to_owned(), |file| file.display().to_string());
     if let Some(file) = &file {

@@ -18,8 +18,7 @@ pub struct Sources {
     pub defines: Vec<String>,
     /// Lines `key=value` (`ZK_JAVA_PROPS`).
     pub env_properties: Option<String>,
-    /// The words of a Java command line, each with its variable. Only `-Dkey=value` counts.
-    pub env_flags: Vec<(&'static str, String)>,
+    pub env_flags: JvmFlags,
     /// True if `zkEnv.sh` has run, which reads `java.env` and `zookeeper-env.sh`.
     pub by_script: bool,
     /// The id of this server, if the platform sets it. `myid` must then be missing or have the same id.
@@ -35,7 +34,7 @@ impl Sources {
             file,
             defines,
             env_properties: std::env::var("ZK_JAVA_PROPS").ok(),
-            env_flags: jvm_flags("SERVER_JVMFLAGS"),
+            env_flags: JvmFlags::read("SERVER_JVMFLAGS"),
             by_script: std::env::var_os("ZOOBINDIR").is_some(),
             my_id: None,
             namespace: std::env::var("ZKENSEMBLE_NAMESPACE").ok().filter(|name| !name.is_empty()),
@@ -43,7 +42,10 @@ impl Sources {
     }
 
     fn flags(&self) -> impl Iterator<Item = Property> {
-        self.env_flags.iter().filter_map(|(variable, word)| Some(define(variable, word.strip_prefix("-D")?)))
+        self.env_flags
+            .words
+            .iter()
+            .filter_map(|(variable, word)| Some(define(variable, word.strip_prefix("-D")?)))
     }
 
     /// The system properties that a JVM would have, apart from those of the file.
@@ -57,6 +59,10 @@ impl Sources {
 
     /// Warns of each key that works here, and that a Java server would not read from its source. Members would differ without a sign.
     pub(super) fn warn_of_differences(&self, in_file: &[Property], settings: &mut Settings) {
+        for variable in &self.env_flags.unclosed {
+            let text = "a quote is not closed, so each space ends a flag, and a Java server does not start: close or remove the quote";
+            settings.warn(Origin::whole(variable), text.to_owned());
+        }
         // The operator writes the file, and no Java server reads that.
         let lines = in_file.iter().filter(|_| self.namespace.is_none()).map(|line| (line.clone(), true));
         for (Property { key, origin, .. }, is_line) in lines.chain(self.flags().map(|flag| (flag, false))) {
@@ -86,7 +92,8 @@ impl Sources {
             settings.warn(Origin::whole(&script.display().to_string()), text.to_owned());
         }
         for flag in ["-javaagent", "-Dcom.sun.management.jmxremote.port"] {
-            if let Some((variable, _)) = self.env_flags.iter().find(|(_, word)| word.starts_with(flag)) {
+            if let Some((variable, _)) = self.env_flags.words.iter().find(|(_, word)| word.starts_with(flag))
+            {
                 let text =
                     format!("{flag} has no effect: there is no JVM; docs/metrics.md names the replacements");
                 settings.warn(Origin::whole(variable), text);
@@ -104,25 +111,49 @@ impl Sources {
     }
 }
 
-/// The flags that a JVM would get from the environment and from a script that passes `variable`, in the order of rising precedence.
-pub(super) fn jvm_flags(variable: &'static str) -> Vec<(&'static str, String)> {
-    let mut all = Vec::new();
-    for name in ["JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS", variable, "JVMFLAGS", "_JAVA_OPTIONS"] {
-        let (mut words, mut quote) = (vec![String::new()], None);
-        let text = std::env::var(name).unwrap_or_default();
-        for (at, letter) in text.char_indices() {
-            // A JVM knows quotes in its own variables. The shell of a script does not. A lone quote must not hide the later flags.
-            let opens = || name.ends_with("_OPTIONS") && text.rfind(letter) > Some(at);
-            match letter {
-                _ if quote == Some(letter) => quote = None,
-                '"' | '\'' if quote.is_none() && opens() => quote = Some(letter),
-                _ if quote.is_none() && letter.is_whitespace() => words.push(String::new()),
-                _ => words.iter_mut().next_back().into_iter().for_each(|word| word.push(letter)),
-            }
+/// The flags that a JVM would get from the environment.
+#[derive(Clone, Debug, Default)]
+pub struct JvmFlags {
+    /// The words with their variables, in the order of rising precedence. Only `-Dkey=value` counts.
+    pub words: Vec<(&'static str, String)>,
+    /// The variables that end inside a quote.
+    pub unclosed: Vec<&'static str>,
+}
+
+impl JvmFlags {
+    /// Reads the JVM's own variables, and those of a script that passes `variable`.
+    pub(super) fn read(variable: &'static str) -> Self {
+        let mut flags = Self::default();
+        for name in ["JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS", variable, "JVMFLAGS", "_JAVA_OPTIONS"] {
+            // A JVM knows quotes in its own variables. The shell of a script does not.
+            let quotes: &[char] = if name.ends_with("_OPTIONS") { &['"', '\''] } else { &[] };
+            let text = std::env::var_os(name).unwrap_or_default().to_string_lossy().into_owned();
+            let words = split(&text, quotes).unwrap_or_else(|| {
+                // Any quote can be the wrong one, and could hide a flag that requires a login. So none joins words.
+                flags.unclosed.push(name);
+                let plain = |word: &str| vec![word.trim_start_matches(quotes).to_owned()];
+                text.split_whitespace()
+                    .flat_map(|word| split(word, quotes).unwrap_or_else(|| plain(word)))
+                    .collect()
+            });
+            flags.words.extend(words.into_iter().map(|word| (name, word)));
         }
-        all.extend(words.into_iter().map(|word| (name, word)));
+        flags
     }
-    all
+}
+
+/// The words of `text` without their `quotes`. `None` if a quote is not closed.
+fn split(text: &str, quotes: &[char]) -> Option<Vec<String>> {
+    let (mut words, mut open) = (vec![String::new()], None);
+    for letter in text.chars() {
+        match open {
+            Some(quote) if quote == letter => open = None,
+            None if quotes.contains(&letter) => open = Some(letter),
+            None if letter.is_whitespace() => words.push(String::new()),
+            _ => words.last_mut()?.push(letter),
+        }
+    }
+    open.is_none().then_some(words)
 }
 
 /// True for the properties of ZooKeeper. `JVMFLAGS` may contain properties for Java itself.

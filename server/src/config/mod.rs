@@ -37,7 +37,7 @@ mod tls_side;
 mod typed;
 
 pub use build::{Loaded, knows_old_ttls, load, load_for_client_port, written_value};
-pub use environment::Sources;
+pub use environment::{JvmFlags, Sources};
 pub use home::Home;
 pub use memory::MemorySettings;
 pub use pauses::PauseConfig;

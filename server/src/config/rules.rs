@@ -96,9 +96,11 @@ fn read_digest_algorithm(settings: &mut Settings) -> Option<DigestAlgorithm> {
 
 /// The schemes that clients must use. As upstream, a scheme that no client can use is an error.
 fn read_required_schemes(settings: &mut Settings, digest: bool) -> Vec<Arc<str>> {
-    let schemes = match settings.flag("sessionRequireClientSASLAuth") {
-        true => vec!["sasl".into()],
-        false if settings.flag("enforce.auth.enabled") => list(settings, "enforce.auth.schemes"),
+    let (origin, schemes) = match settings.flag("sessionRequireClientSASLAuth") {
+        true => ("sessionRequireClientSASLAuth", vec!["sasl".into()]),
+        false if settings.flag("enforce.auth.enabled") => {
+            ("enforce.auth.schemes", list(settings, "enforce.auth.schemes"))
+        }
         false => return Vec::new(),
     };
     if schemes.is_empty() {
@@ -109,11 +111,6 @@ fn read_required_schemes(settings: &mut Settings, digest: bool) -> Vec<Arc<str>>
     let x509 = has_provider(settings, X509_PROVIDER) || settings.asks_for_tls(Side::Client);
     let sasl = has_provider(settings, SASL_PROVIDER);
     let key = has_provider(settings, KEY_PROVIDER);
-    let origin = if settings.flag("sessionRequireClientSASLAuth") {
-        "sessionRequireClientSASLAuth"
-    } else {
-        "enforce.auth.schemes"
-    };
     let provider = |class| format!("add authProvider.1=org.apache.zookeeper.server.auth.{class}");
     for scheme in &schemes {
         let (is_available, remedy) = match &**scheme {

@@ -9,7 +9,7 @@ use super::properties::{self, Origin};
 use super::sasl::LoginConfig;
 use super::server_line::parse_host_port;
 use super::tls::{ClientAuth, RevocationCheck, StoreKind};
-use super::{Config, Diagnostic, ServerLine, Sources, WordList, load};
+use super::{Config, Diagnostic, JvmFlags, ServerLine, Sources, WordList, load};
 
 /// A configuration file in a directory of its own, with `myid` if needed.
 struct Files {
@@ -534,8 +534,9 @@ fn an_id_the_platform_gives_must_agree_with_myid() {
     assert_eq!(config.peer.on_unusable, zk_core::config::OnUnusable::Wait);
 }
 
-fn words(flags: &str) -> Vec<(&'static str, String)> {
-    flags.split(' ').map(|word| ("JVMFLAGS", word.to_owned())).collect()
+fn words(flags: &str) -> JvmFlags {
+    let words = flags.split(' ').map(|word| ("JVMFLAGS", word.to_owned())).collect();
+    JvmFlags { words, ..JvmFlags::default() }
 }
 
 /// Fault: with `jute.maxbuffer` in the file, this server took writes that its Java peers could not read, and gave no warning.
