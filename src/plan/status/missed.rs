@@ -34,11 +34,12 @@ pub(super) fn changes(ensemble: &ZkEnsemble, pods: &[Pod], now: Timestamp) -> Ve
             since > status.renewed_at.as_ref()?.0 && now.duration_since(since).as_secs() >= GRACE_SECONDS;
         is_missed.then(|| format!("{} is {state} ({}).", member.name, age(since, now)))
     };
-    let failed = status.members.iter().filter(|it| it.voter && it.joined && line(it).is_some()).count();
+    let missed: Vec<_> = status.members.iter().filter_map(|it| Some((it, line(it)?))).collect();
+    let failed = missed.iter().filter(|(it, _)| it.voter && it.joined).count();
     let voters = status.members.iter().filter(|it| it.voter);
     let has_quorum = 2 * (voters.clone().filter(|it| it.joined).count() - failed) > voters.count();
     let outage = (failed > 0 && !has_quorum).then(|| NO_QUORUM.to_owned());
-    status.members.iter().filter_map(line).chain(outage).collect()
+    missed.into_iter().map(|(_, line)| line).chain(outage).collect()
 }
 
 /// Whether the pod is ready, and since when that holds.
