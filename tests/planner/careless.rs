@@ -7,7 +7,7 @@ use zk_plan::{History, MemberId, Observed, Plan, Timestamp, plan};
 use crate::beginnings::all_facts;
 use crate::disk::with_volumes;
 use crate::fake::{Fake, Mutant, Quality, State, ensemble, quorum_tls};
-use crate::progress::{heal_by_status, two_nodes_are_lost};
+use crate::progress::heal_by_status;
 use crate::random::Random;
 use crate::rollout_mutants::failure;
 
@@ -270,6 +270,13 @@ fn waits_for_no_dns(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) 
     plan(ensemble, &observed, now)
 }
 
+fn takes_lost_nodes_for_off(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) -> Plan {
+    let mut observed = observed.clone();
+    let lost = ensemble.status.iter().flat_map(|status| &status.lost_pods);
+    observed.nodes_off = lost.map(|pod| pod.node.clone()).collect();
+    plan(ensemble, &observed, now)
+}
+
 #[test]
 fn the_oracles_catch_a_planner_that_makes_a_mistake_worse() {
     let loses_a_disk: Mistake = |fake, _| {
@@ -277,10 +284,11 @@ fn the_oracles_catch_a_planner_that_makes_a_mistake_worse() {
         1
     };
     let loses_two_nodes: Mistake = |fake, _| {
-        two_nodes_are_lost(fake);
+        crate::lost_nodes::two_pods_are_recorded_as_lost(fake);
         usize::MAX
     };
-    let mutants: [(Mutant, Mistake, &str); 4] = [
+    let mutants: [(Mutant, Mistake, &str); 5] = [
+        (takes_lost_nodes_for_off, loses_two_nodes, "DNS leads clients to a second quorum"),
         (waits_for_no_dns, loses_two_nodes, "DNS leads clients to a second quorum"),
         (sees_no_deletion, deletes_all_claims_and_hibernates, "ends the pod that keeps"),
         (sees_no_data, lowers_memory, "the mistake costs 1 members"),

@@ -199,15 +199,19 @@ fn a_node_that_is_found_lost_is_no_good_news() {
     );
 }
 
+pub(crate) fn two_pods_are_recorded_as_lost(fake: &mut Fake) {
+    crate::progress::two_nodes_are_lost(fake);
+    fake.run(2);
+    let lost = remember(&[], &fake.observe(), |_| Some("old"), fake.now);
+    fake.ensemble.status.as_mut().expect("a status").lost_pods = lost;
+}
+
 /// The fake fails the story if DNS can lead clients to a quorum of pods that may still run.
 #[test]
 fn a_recovery_waits_for_dns_only_while_a_quorum_of_old_pods_may_run() {
     for (off, waits) in [(&[][..], true), (&[3], true), (&[1], false), (&[1, 2], false)] {
         let mut fake = crate::disk::with_volumes(None);
-        crate::progress::two_nodes_are_lost(&mut fake);
-        fake.run(2);
-        let lost = remember(&[], &fake.observe(), |_| Some("old"), fake.now);
-        fake.ensemble.status.as_mut().expect("a status").lost_pods = lost;
+        two_pods_are_recorded_as_lost(&mut fake);
         fake.disks.nodes_off = off.iter().map(|id| format!("node-{id}")).collect();
         fake.obey("kubectl zk recover zoo zoo-3");
         let began = fake.now;
