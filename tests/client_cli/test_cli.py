@@ -302,3 +302,8 @@ def connections(member):
 def test_version_prints_one_line_and_needs_no_server():
     done = run([*ours(f"127.0.0.1:{free_port()}"), "-waitforconnection", "version"])
     assert done.returncode == 0 and re.fullmatch(r"ZooKeeper CLI version: \S+\n", done.stdout)
+
+
+def test_an_argument_that_is_not_utf_8_is_named():
+    done = run([*ours(f"127.0.0.1:{free_port()}"), "get", b"/M\xfcller"])
+    assert done.returncode == 2 and "ller' is not UTF-8" in done.stderr

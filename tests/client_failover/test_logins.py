@@ -1,6 +1,7 @@
 """Applications with the passwords of chroots: what a refusal ends, and what `enforceChroots` allows."""
 
 import contextlib
+import os
 import subprocess
 import time
 
@@ -80,7 +81,7 @@ def test_a_host_does_not_start_with_a_confinement_that_would_not_work(tmp_path, 
 
 @pytest.mark.parametrize(
     ("flags", "warns"),
-    [("-Downer=o'brien {}", True), ("-Downer=o'brien {} -Dx='a b'", True), ('-Downer="a "{}"', True), ('"{}', True), ("-Downer='a b' {}", False)],
+    [("-Downer=o'brien {}", True), ("-Downer=o'brien {} -Dx='a b'", True), ('-Downer="a "{}"', True), ('-Downer="a {}', True), ('"{}', True), ("-Downer='a b' {}", False)],
 )
 def test_no_quote_hides_a_required_login(tmp_path, make_ensemble, monkeypatch, flags, warns):
     """Fault: a lone quote hid later flags, and the server ran without logins."""
@@ -91,3 +92,11 @@ def test_no_quote_hides_a_required_login(tmp_path, make_ensemble, monkeypatch, f
     ensemble = make_ensemble([OURS])
     ensemble.start()
     assert ("a quote is not closed" in ensemble[1].log.read_text()) == warns
+
+
+@pytest.mark.parametrize(("variable", "prefix"), [("ZK_JAVA_PROPS", b""), ("JAVA_TOOL_OPTIONS", b"-D"), ("SERVER_JVMFLAGS", b"-D")])
+def test_no_letter_of_latin_1_hides_a_required_login(tmp_path, monkeypatch, variable, prefix):
+    """Fault: one byte that is not UTF-8 dropped the whole variable, and the server ran without logins."""
+    monkeypatch.setenv(variable, os.fsdecode(b"%bowner=M\xfcller\n%bzookeeper.sessionRequireClientSASLAuth=true" % (prefix, prefix)))
+    done = subprocess.run(command(OURS, Member(tmp_path, OURS).config), capture_output=True, text=True, timeout=30)
+    assert done.returncode == 2 and variable in done.stderr and "add authProvider.1=" in done.stderr

@@ -18,6 +18,7 @@ mod security;
 mod shell;
 mod words;
 
+use std::ffi::OsString;
 use std::io::{self, BufRead, IsTerminal, Write};
 use std::process::ExitCode;
 
@@ -29,7 +30,9 @@ use shell::Shell;
 const USAGE: u8 = 2;
 
 fn main() -> ExitCode {
-    let printed = match options::parse(std::env::args().skip(1)) {
+    let words: Result<Vec<_>, _> = std::env::args_os().skip(1).map(OsString::into_string).collect();
+    let words = words.map_err(|word| format!("the argument '{}' is not UTF-8", word.display()));
+    let printed = match words.and_then(|words| options::parse(words.into_iter())) {
         Ok(Wanted::Shell(options)) => return ExitCode::from(run(*options)),
         Ok(Wanted::Help) => writeln!(io::stdout(), "{}", options::USAGE),
         Ok(Wanted::Version) => writeln!(io::stdout(), "zk-cli {}", zk_usage::version()),

@@ -33,11 +33,11 @@ impl Sources {
         Self {
             file,
             defines,
-            env_properties: std::env::var("ZK_JAVA_PROPS").ok(),
+            env_properties: text_of("ZK_JAVA_PROPS"),
             env_flags: JvmFlags::read("SERVER_JVMFLAGS"),
             by_script: std::env::var_os("ZOOBINDIR").is_some(),
             my_id: None,
-            namespace: std::env::var("ZKENSEMBLE_NAMESPACE").ok().filter(|name| !name.is_empty()),
+            namespace: text_of("ZKENSEMBLE_NAMESPACE").filter(|name| !name.is_empty()),
         }
     }
 
@@ -51,8 +51,7 @@ impl Sources {
     /// The system properties that a JVM would have, apart from those of the file.
     pub(super) fn java_properties(&self) -> BTreeMap<String, String> {
         let user = [("user.home", "HOME"), ("user.name", "USER"), ("user.dir", "PWD")];
-        let user =
-            user.into_iter().filter_map(|(key, name)| Some((key.to_owned(), std::env::var(name).ok()?)));
+        let user = user.into_iter().filter_map(|(key, name)| Some((key.to_owned(), text_of(name)?)));
         let separators = ["/", "file.separator"].map(|key| (key.to_owned(), "/".to_owned()));
         user.chain(separators).chain(self.flags().map(|property| (property.key, property.value))).collect()
     }
@@ -127,7 +126,7 @@ impl JvmFlags {
         for name in ["JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS", variable, "JVMFLAGS", "_JAVA_OPTIONS"] {
             // A JVM knows quotes in its own variables. The shell of a script does not.
             let quotes: &[char] = if name.ends_with("_OPTIONS") { &['"', '\''] } else { &[] };
-            let text = std::env::var_os(name).unwrap_or_default().to_string_lossy().into_owned();
+            let text = text_of(name).unwrap_or_default();
             let words = split(&text, quotes).unwrap_or_else(|| {
                 // Any quote can be the wrong one, and could hide a flag that requires a login. So none joins words.
                 flags.unclosed.push(name);
@@ -140,6 +139,11 @@ impl JvmFlags {
         }
         flags
     }
+}
+
+/// Decodes a variable as a file, so a byte that is not UTF-8 hides no other setting.
+fn text_of(variable: &str) -> Option<String> {
+    std::env::var_os(variable).map(|text| zk_plain::file::decode(text.as_encoded_bytes()))
 }
 
 /// The words of `text` without their `quotes`. `None` if a quote is not closed.
