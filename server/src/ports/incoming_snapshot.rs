@@ -15,9 +15,9 @@ use zk_store::{FileDisk, ReceivedPart, StoreConfig, receive_snapshot};
 use crate::disk::loader::Loader;
 
 /// Bytes that the reader gathers at most before it hands them over.
-pub(super) const CHUNK: usize = 1 << 20;
+pub(super) const CHUNK: usize = 256 << 10;
 /// Chunks that may wait for the disk.
-const UNWRITTEN: usize = 2;
+const UNWRITTEN: usize = 4;
 
 /// Its methods block.
 pub(super) struct IncomingSnapshot {

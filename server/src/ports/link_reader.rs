@@ -164,13 +164,13 @@ impl LinkReader {
             if let Some(rest) = rest? {
                 break BytesMut::from(&rest[..]);
             }
-            if self.received.capacity() < CHUNK / 4 {
+            if self.received.capacity() < CHUNK / 2 {
                 self.received.reserve(CHUNK);
             }
             self.fill().await?;
             // TLS gives one record for each read.
             poll_fn(|context| {
-                while self.received.len() < CHUNK / 4
+                while self.received.len() < CHUNK / 2
                     && matches!(self.link.poll_read(context, &mut self.received), Poll::Ready(Ok(1..)))
                 {
                 }
