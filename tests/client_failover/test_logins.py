@@ -100,3 +100,22 @@ def test_no_letter_of_latin_1_hides_a_required_login(tmp_path, monkeypatch, vari
     monkeypatch.setenv(variable, os.fsdecode(b"%bowner=M\xfcller\n%bzookeeper.sessionRequireClientSASLAuth=true" % (prefix, prefix)))
     done = subprocess.run(command(OURS, Member(tmp_path, OURS).config), capture_output=True, text=True, timeout=30)
     assert done.returncode == 2 and variable in done.stderr and "add authProvider.1=" in done.stderr
+
+
+@pytest.mark.parametrize(
+    ("variable", "text"),
+    [
+        *(("SERVER_JVMFLAGS", text) for text in ('"-D{} -Xmx1g"', "'-D{}'", "\u2013D{}", "{}", "-Dx=y,-D{}")),
+        *(("JAVA_TOOL_OPTIONS", text) for text in ('"-Dfile.encoding=UTF-8 -D{}"', "\u201c-D{}\u201d", "-Dx=o'b -D{} -Dy=o'b")),
+        *(("ZK_JAVA_PROPS", text) for text in ("zookeeper.4lw.commands.whitelist=srvr,ruok {}", "-Dx=y -D{}")),
+    ],
+)
+def test_a_setting_that_its_variable_hides_is_named(tmp_path, make_ensemble, monkeypatch, variable, text):
+    """Fault: the server ran without logins, and gave no warning."""
+    monkeypatch.setenv(variable, text.format("zookeeper.sessionRequireClientSASLAuth=true"))
+    done = subprocess.run(command(OURS, Member(tmp_path, OURS).config), capture_output=True, text=True, timeout=30)
+    assert done.returncode == 2 and variable in done.stderr and "sessionRequireClientSASLAuth has no effect: write each" in done.stderr
+    monkeypatch.setenv(variable, text.format("zookeeper.sessionRequireClientSASLAuth=false"))
+    ensemble = make_ensemble([OURS])
+    ensemble.start()
+    assert "sessionRequireClientSASLAuth has no effect: write each" in ensemble[1].log.read_text()

@@ -143,6 +143,7 @@ pub(super) fn settings_of(sources: &Sources, all: Vec<Property>) -> Settings {
     let mut settings = Settings::new(file, all);
     sources.warn_of_differences(&lines, &mut settings);
     settings.java_properties = sources.java_properties();
+    sources.report_hidden(&mut settings);
     sources.warn_of_unused(&mut settings);
     settings
 }

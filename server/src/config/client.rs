@@ -93,6 +93,7 @@ fn collect(file: Option<PathBuf>, defines: Vec<String>) -> Result<Settings, Vec<
     }
     let mut settings = Settings::without_key_checks(Origin::whole(&name), all);
     settings.java_properties = sources.java_properties();
+    sources.report_hidden(&mut settings);
     for (key, _) in settings.family("") {
         settings.check_spelling(&key);
     }

@@ -5,9 +5,10 @@ use std::path::{Path, PathBuf};
 
 use zk_jute::ServerId;
 
+use super::keys::{entry, intended};
 use super::properties::{self, Origin, Property};
 use super::source::{Settings, canonical};
-use super::strictness::java_spelling;
+use super::strictness::{asks_for_protection, java_spelling};
 
 /// The sources of properties. Later ones take precedence: environment, `-D`, file. As upstream, a key of the file
 /// overwrites the system property of the same name.
@@ -48,6 +49,10 @@ impl Sources {
             .filter_map(|(variable, word)| Some(define(variable, word.strip_prefix("-D")?)))
     }
 
+    fn lines(&self) -> impl Iterator<Item = Property> {
+        self.env_properties.iter().flat_map(|text| properties::parse("ZK_JAVA_PROPS", text))
+    }
+
     /// The system properties that a JVM would have, apart from those of the file.
     pub(super) fn java_properties(&self) -> BTreeMap<String, String> {
         let user = [("user.home", "HOME"), ("user.name", "USER"), ("user.dir", "PWD")];
@@ -81,6 +86,30 @@ impl Sources {
         }
     }
 
+    /// Reports each setting that a variable mentions and does not set, whatever hides it. A lost protection is an error.
+    pub(super) fn report_hidden(&self, settings: &mut Settings) {
+        let flags = self.env_flags.words.iter().map(|(variable, word)| {
+            let form = "write each flag as -DKEY=VALUE, between spaces and outside of quotes";
+            (Origin::whole(variable), word.clone(), word.starts_with("-D"), form)
+        });
+        let lines = self.lines().map(|Property { key, value, origin }| {
+            let form = "write each KEY=VALUE on a line of its own, without -D";
+            (origin, format!("{key}={value}"), key.starts_with(char::is_alphabetic), form)
+        });
+        for (origin, text, is_well_formed, form) in flags.chain(lines) {
+            let parts = text.split(|letter: char| letter.is_whitespace() || ",;".contains(letter));
+            // Other checks cover the key of a well-formed property.
+            for (key, value) in parts.skip(is_well_formed.into()).filter_map(mentioned) {
+                let message = format!("{key} has no effect: {form}");
+                match settings.raw(&key) {
+                    Some(_) => {}
+                    None if asks_for_protection(&key, value) => settings.error(origin.clone(), message),
+                    None => settings.warn(origin.clone(), message),
+                }
+            }
+        }
+    }
+
     /// Warns of files and flags that a Java server would use and this process does not.
     pub(super) fn warn_of_unused(&self, settings: &mut Settings) {
         let folder = self.file.as_deref().and_then(Path::parent).filter(|_| !self.by_script);
@@ -102,9 +131,7 @@ impl Sources {
 
     pub(super) fn properties_outside_the_file(&self) -> Vec<Property> {
         let mut found: Vec<_> = self.flags().filter(|flag| is_ours(&flag.key)).collect();
-        if let Some(text) = &self.env_properties {
-            found.extend(properties::parse("ZK_JAVA_PROPS", text));
-        }
+        found.extend(self.lines());
         found.extend(self.defines.iter().map(|word| define("-D", word)));
         found
     }
@@ -139,6 +166,16 @@ impl JvmFlags {
         }
         flags
     }
+}
+
+/// The known key and its value, if `part` is `KEY=VALUE` or `-DKEY=VALUE` with any quotes and dashes.
+fn mentioned(part: &str) -> Option<(String, &str)> {
+    let (written, value) = part.trim_matches(|letter: char| !letter.is_alphanumeric()).split_once('=')?;
+    let names = [written].into_iter().chain(written.strip_prefix('D'));
+    let key = names
+        .map(|name| intended(name).unwrap_or_else(|| name.to_owned()))
+        .find(|key| entry(key).is_some())?;
+    Some((key, value))
 }
 
 /// Decodes a variable as a file, so a byte that is not UTF-8 hides no other setting.
