@@ -21,8 +21,8 @@ pub const KEPT_REMEDY: &str = "The copy may be the wrong data, so first compare 
 
 /// Takes the place of [`StoreError::remedy`], which is for a server that ends.
 const HEALS: &str = "the other voters can repair this member in a resync or a refill, so start them all, and change no file. With \
-    data.unusable=wait, then run `zk-server resync`. If none of them has the lost writes, run `zk-server trust` on each member that \
-    says this, beginning with the longest history";
+    data.unusable=wait, then run `zk-server resync`. If none of them has the lost writes and you cannot restore the files, run \
+    `zk-server trust` on each member that says this, beginning with the longest history";
 
 const NEEDS_COPY: &str = "the leader never had the data of this member, and the member joins only when it has a copy: \
     make room on the disk, or run `zk-server resync`";

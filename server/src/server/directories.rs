@@ -10,10 +10,14 @@ use std::time::Duration;
 use anyhow::{Context, bail};
 use rustix::fs::{Access, AtFlags, CWD, FlockOperation, accessat};
 use rustix::io::Errno;
+use tracing::warn;
 use zk_core::config::OnUnusable;
+use zk_store::FileDisk;
+use zk_store::check::{MISPLACED, misplaced_copy};
 
 use crate::config::{Config, StorageConfig};
 use crate::disk::owner;
+use crate::disk::store_config::store_config;
 use crate::flock::flock_within;
 
 /// How long the server waits for a lock: `drain` holds it for an instant, and a server that was killed may need a
@@ -28,6 +32,9 @@ const LOCK_PATIENCE: Duration = Duration::from_secs(1);
 pub(super) fn prepare(config: &mut StorageConfig) -> anyhow::Result<()> {
     let data = open(&config.data_dir, config.create_dirs)?;
     let log = open(&config.data_log_dir, config.create_dirs)?;
+    if let Some(file) = misplaced_copy(&FileDisk, &store_config(config)) {
+        warn!(?file, "{MISPLACED}");
+    }
     let same = identity(&data, &config.data_dir)? == identity(&log, &config.data_log_dir)?;
     lock(data, &config.data_dir)?;
     if same {

@@ -43,6 +43,39 @@ fn with_log_volume(dir: &Path, stop: fn(&mut Member)) -> (Member, PathBuf) {
     (member, logs)
 }
 
+/// Fault: `check` found no problem, and the server started empty without a warning.
+#[test]
+fn a_copy_one_level_from_its_place_is_named() {
+    for place in ["", "version-2/backup"] {
+        let dir = tempfile::tempdir().expect("directory");
+        let mut member = Member::new(dir.path(), "");
+        member.start().create("/kept", b"").expect("create");
+        assert_eq!(member.terminate(), Some(0));
+        let (data, backup) = (member.data(), dir.path().join("backup"));
+        let (version_2, wrong) = (data.join("version-2"), data.join(place));
+        fs::rename(&version_2, &backup).expect("rename");
+        fs::create_dir_all(&wrong).expect("directory");
+        for file in fs::read_dir(&backup).expect("the copy").flatten() {
+            fs::copy(file.path(), wrong.join(file.file_name())).expect("copy");
+        }
+        member.spawn(&[]);
+        eventually("it serves", || member.role() == "standalone");
+        assert_eq!(member.terminate(), Some(0));
+        let check = server(&["check", data.to_str().expect("path")]).output().expect("check");
+        for told in [member.log(), String::from_utf8_lossy(&check.stdout).into_owned()] {
+            assert!(
+                told.contains("replace version-2")
+                    && told.contains(wrong.join("log.").to_str().expect("path")),
+                "{told}"
+            );
+        }
+        fs::remove_dir_all(&version_2).expect("remove");
+        fs::rename(&backup, &version_2).expect("rename");
+        member.forget_log();
+        assert!(has_the_node(&mut member) && !member.log().contains("replace version-2"));
+    }
+}
+
 /// Fault: after a kill the server started without its writes, and after a stop it called the data corrupt.
 #[test]
 fn a_new_log_volume_is_noticed_after_a_kill_and_after_a_stop() {

@@ -181,8 +181,30 @@ pub fn check_dir<D: Disk>(disk: &D, cfg: &StoreConfig) -> Result<CheckReport, St
     for name in files::list(disk, &layout.snap_dir)?.iter().filter(|name| names::is_leftover(name)) {
         report.warn(&layout.in_snap_dir(name), None, "left by an interrupted write; a start removes it");
     }
+    if let Some(file) = misplaced_copy(disk, cfg) {
+        report.warn(&file, None, MISPLACED);
+    }
     check_start(disk, cfg, &mut report).or_else(|refusal| report.absorb(Severity::Error, refusal))?;
     Ok(report)
+}
+
+/// The warning about the file of [`misplaced_copy`].
+pub const MISPLACED: &str = "the member has no data, and does not read this file. To restore it, stop all members, and \
+    replace version-2 with a directory that has the file and its neighbours directly in it";
+
+/// If the member has no data, a log or snapshot that is one level above or below its place. It may be there on purpose.
+pub fn misplaced_copy<D: Disk>(disk: &D, cfg: &StoreConfig) -> Option<PathBuf> {
+    let entries = |dir: &PathBuf| {
+        disk.list(dir).unwrap_or_default().iter().map(|name| dir.join(name)).collect::<Vec<_>>()
+    };
+    let has_data = |file: &PathBuf| {
+        names::log_name(file).or(names::snapshot_zxid(file)).is_some_and(|zxid| zxid > Zxid::ZERO)
+    };
+    let own: Vec<_> = Layout::new(cfg).data_dirs().iter().flat_map(entries).collect();
+    if own.iter().any(has_data) {
+        return None;
+    }
+    own.iter().chain([&cfg.data_dir, &cfg.log_dir]).flat_map(entries).find(has_data)
 }
 
 /// Returns the refusal of a start, or reports what that would repair.
