@@ -113,4 +113,6 @@ fn a_damaged_member_names_its_file_and_the_member_that_has_its_writes() {
     fake.run(50);
     let shown = text(&fake.ensemble, &[], fake.now);
     assert!(shown.contains("Cause: log.1 is damaged.") && shown.contains("Bring back"), "{shown}");
+    let status = serde_json::to_string(&fake.ensemble.status).expect("a status");
+    assert!(!status.contains("change no file"), "{status}");
 }

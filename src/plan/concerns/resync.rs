@@ -44,7 +44,7 @@ pub(crate) fn failure(seat: &Seat<'_>, facts: &MemberFacts) -> Option<String> {
 
 /// Tells a new server to discard data that it cannot use. It is not a member yet, so the ensemble does not need it.
 pub(crate) fn newcomer(guest: &Seat<'_>) -> Option<Step> {
-    let why = guest.facts().filter(|facts| !in_resync(facts))?.data_error.as_ref()?;
+    let why = guest.why_unusable().filter(|_| !guest.facts().is_some_and(in_resync))?;
     Some(Step::Resync {
         member: guest.id,
         reason: format!("it is new here, and its data cannot be used: {why}"),

@@ -365,6 +365,12 @@ impl<'a> Seat<'a> {
         self.facts().is_some_and(|facts| facts.data_error.is_some())
     }
 
+    /// Why its data cannot be used. The member puts advice for hosts before the cause, and this leaves that out.
+    pub(crate) fn why_unusable(&self) -> Option<&str> {
+        let told = self.facts()?.data_error.as_deref()?;
+        Some(told.split_once("Cause: ").map_or(told, |(_, cause)| cause))
+    }
+
     /// Whether its resync has lasted for at least `seconds`. Its template may keep it from reaching the leader.
     #[must_use]
     pub fn stuck(&self, seconds: i64) -> bool {

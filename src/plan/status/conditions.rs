@@ -276,7 +276,7 @@ fn storage(scene: &Scene<'_>, problems: &[Problem]) -> Verdict {
 fn files(view: &View<'_>) -> Option<(Reason, String)> {
     let remedy = problems::migrated_volumes(view).map(|remedy| format!(". {remedy}")).unwrap_or_default();
     let unusable = view.seats.iter().find_map(|seat| {
-        let why = seat.facts()?.data_error.as_ref()?;
+        let why = seat.why_unusable()?;
         Some((Reason::DataUnusable, (seat.id, format!("its data cannot be used: {why}{remedy}"))))
     });
     let epochs = view.seats.iter().find_map(|seat| Some((seat.id, seat.facts()?.epoch_trouble()?)));

@@ -237,7 +237,7 @@ fn exception(scene: &Scene<'_>, seat: &Seat<'_>, facts: &MemberFacts) -> Option<
         Some("taking over the leader's data".to_owned())
     } else if facts.fenced {
         Some("fenced".to_owned())
-    } else if let Some(why) = facts.data_error.as_ref().filter(|_| facts.diverged != Some(true)) {
+    } else if let Some(why) = seat.why_unusable().filter(|_| facts.diverged != Some(true)) {
         Some(format!("data cannot be used: {why}"))
     } else if scene.found.wrong().contains(&seat.id) {
         Some(MemberState::Divergent.to_string())

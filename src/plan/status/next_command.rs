@@ -169,7 +169,10 @@ impl Advisor<'_> {
             return None;
         }
         if recovery::lost_majority(scene).is_some() {
-            let purpose = format!("If their data is gone for good, go on with that of {}", scene.pod(newest));
+            let purpose = format!(
+                "If you cannot bring their data back, give up any writes that {} lacks",
+                scene.pod(newest)
+            );
             return self.ask(&purpose, RequestKind::Recover, &[newest]);
         }
         let in_doubt: Vec<MemberId> = scene.found.in_doubt.iter().copied().collect();

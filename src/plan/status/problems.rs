@@ -229,10 +229,7 @@ fn of_member(scene: &Scene<'_>, seat: &Seat<'_>) -> Option<Found> {
         }
         (Reason::MembersDivergent, _) => repair(scene, seat),
         (Reason::DataUnusable, _) => {
-            let why = seat.facts().and_then(|facts| facts.data_error.as_deref()).unwrap_or_default();
-            // A member with other voters puts its advice before the cause.
-            let cause = why.split_once("Cause: ").map_or(why, |(_, cause)| cause);
-            let first = cause.split(". ").next().unwrap_or_default();
+            let first = seat.why_unusable().and_then(|cause| cause.split(". ").next()).unwrap_or_default();
             format!("Cause: {}. {}", shortened(first, CAUSE_MAX, ".."), repair(scene, seat))
         }
         _ => String::new(),
