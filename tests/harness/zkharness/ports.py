@@ -27,7 +27,8 @@ def _bound(port: int, listens: bool = True) -> socket.socket | None:
     holder = socket.socket()
     holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
     try:
-        holder.bind(("127.0.0.1", port))
+        # A probe covers all addresses, because the members of a fixture can still listen at 127.0.0.2.
+        holder.bind(("127.0.0.1" if listens else "", port))
         if listens:
             holder.listen()
     except OSError:
