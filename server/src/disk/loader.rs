@@ -44,7 +44,10 @@ impl Worker {
 }
 
 impl Loader {
+    /// Blocks while the allocator returns the pages of a freed tree. Other threads would not use them again, and the
+    /// allocator would keep them for a second beside the new tree.
     pub(crate) fn new() -> Self {
+        mimalloc::collect(true);
         Self { builder: Ok(TreeBuilder::new()), batch: None, workers: None, open: VecDeque::new() }
     }
 

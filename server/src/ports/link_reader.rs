@@ -154,8 +154,8 @@ impl LinkReader {
             self.report(LinkEvent::Progress, usize::MAX).await;
         }
         // The stream of a Java leader is fuzzy, and later transactions may change the tree before it is installed.
-        let mut incoming =
-            IncomingSnapshot::new(self.id, zxid, self.limit, is_ours.then(|| self.store.clone()));
+        let (id, limit, store) = (self.id, self.limit, is_ours.then(|| self.store.clone()));
+        let mut incoming = spawn_blocking(move || IncomingSnapshot::new(id, zxid, limit, store)).await?;
         let mut progress = Progress::new(self.id, self.driver.clone());
         self.received = loop {
             let chunk = self.received.split().freeze();
