@@ -50,7 +50,7 @@ fn a_lost_majority_waits_for_a_person_and_goes_on_from_the_copy_that_is_left() {
     });
     let expiry = Timestamp::now().checked_add(Duration::from_secs(3600)).expect("a time");
     local.edit(ANNOTATIONS, &format!("{ANNOTATIONS}    zkensemble.dev/recover: 1@{expiry}\n"));
-    local.wait_for("begin empty beside member 1", LONG);
+    local.wait_for("begin empty beside three-members-1", LONG);
     local.wait_for("ready:", LONG);
     assert_eq!(local.lines_with("begin empty").len(), 1, "one that begins empty is enough");
     for port in [base, base + 1, base + 2] {
