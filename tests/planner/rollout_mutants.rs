@@ -258,6 +258,26 @@ fn no_copy(fake: &mut Fake) {
     fake.member(3).store = Store::default();
 }
 
+/// As [`stuck_copy`], and an earlier template has broken a second observer.
+fn stuck_copy_beside_a_stray(fake: &mut Fake) {
+    fake.spec().observers = 2;
+    fake.run(60);
+    let old = fake.spec().clone();
+    let broken = fake.edit(1999, Quality::Loner);
+    *fake.spec() = old;
+    stuck_copy(fake);
+    (fake.member(102).revision, fake.member(102).state) = (broken, State::Looking);
+}
+
+/// Fault: the broken member waited for the damaged one to prove the template, that one for the copy, and the copy for the first.
+#[test]
+fn a_broken_member_proves_the_template_that_a_stuck_copy_needs() {
+    let mut fake = Fake::settled(ensemble(3, 1));
+    stuck_copy_beside_a_stray(&mut fake);
+    fake.quality.insert(Revision::of(&fake.ensemble), Quality::Good);
+    fake.run_until(|fake| fake.members[&MemberId(3)].state == State::Synced);
+}
+
 fn resyncs_are_a_second_older(observed: &mut Observed) {
     all_facts(observed).flat_map(|facts| &mut facts.resync).for_each(|resync| resync.decided_ms_ago += 1000);
 }
@@ -397,7 +417,7 @@ fn local_volume_on_a_cordoned_node(fake: &mut Fake) {
 }
 
 /// Each mutant goes just beyond what a rule allows.
-const AT_EDGES: [(&str, Wrong, &str, Story); 20] = [
+const AT_EDGES: [(&str, Wrong, &str, Story); 21] = [
     ("a full voter takes over", Decides(member_3_takes_over), "a successor has room", only_member_2_has_room),
     (
         "each pod finds a node",
@@ -439,6 +459,12 @@ const AT_EDGES: [(&str, Wrong, &str, Story); 20] = [
     ),
     ("a copy is stuck a second early", Reads(resyncs_are_a_second_older), UNPROVEN, stuck_copy),
     ("any member waits for a stuck copy", Reads(apart_means_unusable), UNPROVEN, stuck_copy_beside_a_loner),
+    (
+        "a stray passes a copy a second early",
+        Reads(resyncs_are_a_second_older),
+        SETTLED,
+        stuck_copy_beside_a_stray,
+    ),
     ("any member is a stuck copy", Reads(apart_means_stuck), UNPROVEN, no_copy),
 ];
 

@@ -266,8 +266,9 @@ fn everyone_back(
     let settle = i64::from(ensemble.spec.rollout.settle_seconds);
     let held = view.seat(id).is_some_and(Seat::is_fenced_or_resyncing);
     let deadline = i64::from(ensemble.spec.rollout.progress_deadline_seconds);
-    let needs_template =
-        view.seat(id).is_some_and(|seat| if held { seat.stuck(deadline) } else { view.stray(seat) });
+    let is_stuck = |seat: &Seat<'_>| seat.outdated && seat.stuck(deadline);
+    let frees_resync = view.seats.iter().any(is_stuck)
+        && view.seat(id).is_some_and(|seat| if held { seat.stuck(deadline) } else { view.stray(seat) });
     for seat in &view.seats {
         let what = match seat.standing {
             Standing::Terminating => return Err(Closed::Terminating(seat.id)),
@@ -275,11 +276,11 @@ fn everyone_back(
             // deleted.
             Standing::Lost => continue,
             // A stuck resync does not hold up another member that an earlier template broke. Neither takes part.
-            _ if needs_template && seat.outdated && seat.stuck(deadline) => continue,
+            _ if frees_resync && is_stuck(seat) => continue,
             _ if seat.is_fenced_or_resyncing() && seat.id != id => return Err(Closed::Held(seat.id)),
             _ if seat.outdated => continue,
             // This member copies data after `id` has had its turn.
-            _ if held && seat.unusable() => continue,
+            _ if (held || frees_resync) && seat.unusable() => continue,
             Standing::Joined if observed.history.settled(seat.id, settle, now) => match seat.unready() {
                 None if observed.history.served(seat.id, settle, now) => continue,
                 // A sidecar that keeps failing is ready for a moment after each start.

@@ -155,7 +155,13 @@ impl Fake {
         let (members, seconds) = (self.wanted(), self.ensemble.spec.rollout.settle_seconds.into());
         let others = self.members.iter().filter(|(other, _)| **other != id && members.contains(**other));
         for (other, member) in others.filter(|(_, member)| member.revision == self.target) {
-            let down = member.node_lost || member.store.stranded || self.waits_for_stuck_copy(member, id);
+            // A member that never worked with its template has nothing to lose, and can prove the one that the copy needs.
+            let mut copies = members
+                .ids()
+                .filter(|copy| *copy == id || !self.clock.has_shown(&self.members[&id].revision));
+            let down = member.node_lost
+                || member.store.stranded
+                || copies.any(|copy| self.waits_for_stuck_copy(member, copy));
             assert!(
                 down || self.clock.served(*other, seconds),
                 "member {id} is restarted before member {other} has settled with the new template:\n{}",
