@@ -102,3 +102,21 @@ fn a_first_install_with_thousandths_of_a_byte_names_the_limit() {
     let first = text.lines().next().unwrap_or_default();
     assert!(first.contains("cannot start") && first.contains("(512m)") && first.contains("512Mi"), "{text}");
 }
+
+/// Fault: the status said that no client is served. The operator had not yet seen that the second voter was removed.
+#[test]
+fn a_silent_voter_may_serve_alone_after_the_removal_of_the_other() {
+    let mut fake = Fake::settled(ensemble(3, 0));
+    fake.spec().replicas = 1;
+    for _ in 0..200 {
+        fake.pass();
+        if fake.wanted().voters.len() == 1 {
+            break;
+        }
+        fake.tick();
+    }
+    fake.member(1).unreachable = 5;
+    fake.members.retain(|id, _| id.0 == 1);
+    let status = fake.pass().status;
+    assert_eq!(status.condition(ConditionType::Available).expect("a condition").holds(), None);
+}

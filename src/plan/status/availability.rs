@@ -98,7 +98,8 @@ fn without_leader(scene: &Scene<'_>) -> (Option<bool>, Reason, String) {
         |seat: &&Seat<'_>| seat.facts().is_some_and(|facts| facts.synced && facts.leader_id.is_some());
     let voters = view.seats.iter().filter(follows).chain(view.unreachable()).filter(|seat| seat.voter);
     match (unreachable(view), recovery::advice(scene)) {
-        (Some(text), _) if voters.count() >= view.membership.quorum() => {
+        // Half of an even number can be a quorum, after a removal that no member has reported yet.
+        (Some(text), _) if 2 * voters.count() >= view.membership.voters.len() => {
             (None, Reason::MembersUnreachable, text)
         }
         (_, Some(advice)) => (Some(false), Reason::NoLeader, format!("no member leads, because {advice}")),
