@@ -253,3 +253,18 @@ fn a_lost_observer_does_not_change_the_stage_while_the_only_voter_restarts() {
     fake.run(40);
     assert_eq!((fake.restarted(), level(&fake, 1)), (vec![1], Level::Off), "{}", fake.picture());
 }
+
+/// Fault: the last completed template was two stages back, so the others went on and left a member that was down behind.
+#[test]
+fn an_old_completed_template_lets_no_stage_leave_a_member_behind() {
+    let mut fake = Fake::settled(ensemble(3, 1));
+    let plain = fake.revision().to_string();
+    fake.spec().tls = Some(quorum_tls("a"));
+    fake.run_until(|fake| level(fake, 101) == Level::Accepted);
+    let accepts = fake.member(101).revision.clone();
+    fake.run_until(|fake| (1..=3).all(|id| level(fake, id) == Level::Preferred));
+    fake.member(101).revision = accepts;
+    fake.crash(MemberId(101), 5);
+    fake.ensemble.status.as_mut().expect("a status").rollout.last_completed = Some(plain);
+    assert_eq!(arrive(&mut fake), [Level::Preferred, Level::Required]);
+}

@@ -29,7 +29,14 @@ fn next_tls(wanted: Level, used: &[Stage], observed: &Observed) -> Level {
         return wanted;
     }
     let mut levels: Vec<Level> = used.iter().map(|stage| stage.tls).collect();
-    if levels.iter().max() > levels.iter().min().map(|lowest| lowest.above()).as_ref() {
+    let are_apart =
+        |levels: &[Level]| levels.iter().max() > levels.iter().min().map(|lowest| lowest.above()).as_ref();
+    if are_apart(&levels) {
+        // No member starts from a completed template that the others cannot connect to.
+        levels =
+            stages(observed.members.values().map(|member| &member.revision)).map(|stage| stage.tls).collect();
+    }
+    if are_apart(&levels) {
         // The exception above applied, and members are more than one level apart. The others must be compatible with
         // those that serve. While none serves, the voters that can run decide, so a restart of the only voter changes nothing.
         levels = serving(observed);
