@@ -120,3 +120,17 @@ fn a_silent_voter_may_serve_alone_after_the_removal_of_the_other() {
     let status = fake.pass().status;
     assert_eq!(status.condition(ConditionType::Available).expect("a condition").holds(), None);
 }
+
+/// Fault: the majority had split since the fence, and the member copied the leader without a request.
+#[test]
+fn a_fenced_member_without_a_majority_waits_for_the_command_that_the_operator_names() {
+    let mut fake = Fake::settled(ensemble(3, 0));
+    fake.member(3).store.data = 1;
+    fake.run_until(|fake| fake.acts() == ["fence zoo-3"]);
+    fake.member(2).store.data = 2;
+    let planned = fake.run(30);
+    assert_eq!(fake.acts(), ["fence zoo-3"]);
+    assert!(planned.summary.contains("`kubectl zk resync zoo zoo-3`"), "{}", planned.summary);
+    fake.obey("kubectl zk resync zoo zoo-3");
+    fake.run_until(|fake| fake.done() && fake.members.values().all(|member| member.store.data == 0));
+}

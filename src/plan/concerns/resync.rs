@@ -84,6 +84,10 @@ fn go_on(scene: &Scene<'_>, seat: &Seat<'_>, facts: &MemberFacts) -> Turn {
             .and_then(|()| gate::quorum_stands(scene, id, scene.view.membership.quorum()))
         {
             Ok(()) => start(scene, id, "it is fenced for that"),
+            Err(Closed::Unconfirmed) if scene.found.undecided.is_some() && !seat.unusable() => {
+                let command = format!("{} resync {} {seat}", scene.ensemble.plugin(), scene.ensemble.name());
+                scene.wait(id, WHAT, &format!("no majority agrees; if the leader is right, run `{command}`"))
+            }
             Err(closed) => scene.closed(id, "to copy the leader's data", &closed),
         },
         (None, _) | (Some(ResyncPhase::Done), _) => Turn::Idle,
@@ -122,7 +126,7 @@ fn needs_majority(scene: &Scene<'_>, seat: &Seat<'_>) -> bool {
         request.member == seat.id && scene.ended(RequestKind::Resync, &request.value).is_none()
     });
     let has_digests = scene.view.leader().is_some_and(|leader| !leader.digests.is_empty());
-    seat.unusable() || has_digests && !is_asked && scene.found.undecided.is_none()
+    seat.unusable() || has_digests && !is_asked
 }
 
 /// The member that a user asked to resync, unless that resync has begun or is done.
