@@ -119,3 +119,12 @@ def test_a_setting_that_its_variable_hides_is_named(tmp_path, make_ensemble, mon
     ensemble = make_ensemble([OURS])
     ensemble.start()
     assert "sessionRequireClientSASLAuth has no effect: write each" in ensemble[1].log.read_text()
+
+
+def test_a_hidden_setting_is_named_beside_another_value(make_ensemble, monkeypatch):
+    """Fault: the plain value applied, and the server gave no warning."""
+    key = "zookeeper.sessionRequireClientSASLAuth"
+    monkeypatch.setenv("SERVER_JVMFLAGS", f"-D{key}=false '-D{key}=true'")
+    ensemble = make_ensemble([OURS])
+    ensemble.start()
+    assert "sessionRequireClientSASLAuth has no effect: write each" in ensemble[1].log.read_text()

@@ -8,7 +8,7 @@ use zk_jute::ServerId;
 use super::keys::{entry, intended};
 use super::properties::{self, Origin, Property};
 use super::source::{Settings, canonical};
-use super::strictness::{asks_for_protection, java_spelling};
+use super::strictness::java_spelling;
 
 /// The sources of properties. Later ones take precedence: environment, `-D`, file. As upstream, a key of the file
 /// overwrites the system property of the same name.
@@ -86,7 +86,7 @@ impl Sources {
         }
     }
 
-    /// Reports each setting that a variable mentions and does not set, whatever hides it. A lost protection is an error.
+    /// Reports each setting that a variable mentions and does not set, whatever hides it.
     pub(super) fn report_hidden(&self, settings: &mut Settings) {
         let flags = self.env_flags.words.iter().map(|(variable, word)| {
             let form = "write each flag as -DKEY=VALUE, between spaces and outside of quotes";
@@ -100,12 +100,7 @@ impl Sources {
             let parts = text.split(|letter: char| letter.is_whitespace() || ",;".contains(letter));
             // Other checks cover the key of a well-formed property.
             for (key, value) in parts.skip(is_well_formed.into()).filter_map(mentioned) {
-                let message = format!("{key} has no effect: {form}");
-                match settings.raw(&key) {
-                    Some(_) => {}
-                    None if asks_for_protection(&key, value) => settings.error(origin.clone(), message),
-                    None => settings.warn(origin.clone(), message),
-                }
+                settings.report_lost(origin.clone(), &key, value, format!("{key} has no effect: {form}"));
             }
         }
     }

@@ -152,17 +152,21 @@ impl Settings {
     }
 
     /// Reports `key` if another key was meant, and returns whether it did. A Java server ignores such a key, so it must not
-    /// begin to work here: `datalogdir` would hide the logs. If it asks for a protection that is missing, that is an error.
+    /// begin to work here: `datalogdir` would hide the logs.
     pub(super) fn check_spelling(&mut self, key: &str) -> bool {
         let Some(intended) = keys::intended(key) else { return false };
         let (place, value) = (self.place(key), self.text(key).unwrap_or_default());
-        let text = format!("{key} has no effect: write {intended}");
-        if self.raw(&intended).is_none() && asks_for_protection(&intended, &value) {
-            self.error(place, text);
-        } else {
-            self.warn(place, text);
-        }
+        self.report_lost(place, &intended, &value, format!("{key} has no effect: write {intended}"));
         true
+    }
+
+    /// Reports a failed attempt to set `key` to `value`. If that asks for a protection and no source sets `key`, it is an error.
+    pub(super) fn report_lost(&mut self, origin: Origin, key: &str, value: &str, message: String) {
+        if self.raw(key).is_none() && asks_for_protection(key, value) {
+            self.error(origin, message);
+        } else {
+            self.warn(origin, message);
+        }
     }
 
     /// Reports that a required key is not set. `what` describes its value.
