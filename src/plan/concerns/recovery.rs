@@ -250,9 +250,7 @@ pub(crate) fn advice(scene: &Scene<'_>) -> Option<String> {
     let lost = lost_majority(scene)?;
     let (zk, name) = (scene.ensemble.plugin(), scene.ensemble.name());
     let way = match newest(scene) {
-        Some(id) => {
-            format!("if their volumes are gone for good, run `{zk} recover {name} {}`", scene.pod(id))
-        }
+        Some(id) => format!("if their volumes are gone for good, run `{}`", scene.command("recover", id)),
         None if lost.len() < scene.view.membership.voters.len() => {
             "bring back the other voters, which may still have theirs".to_owned()
         }

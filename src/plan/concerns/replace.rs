@@ -84,7 +84,7 @@ pub(crate) fn progress(scene: &Scene<'_>, request: &requests::Timed) -> Option<(
 
 /// Why the operator never carries out the request.
 fn refusal(scene: &Scene<'_>, request: &requests::Timed) -> Option<String> {
-    let (id, zk, name) = (request.member, scene.ensemble.plugin(), scene.ensemble.name());
+    let id = request.member;
     if let Some(why) = request.untimely(scene.now) {
         return Some(why);
     }
@@ -95,7 +95,8 @@ fn refusal(scene: &Scene<'_>, request: &requests::Timed) -> Option<String> {
     let has_read = seat.facts().is_some_and(|facts| facts.past() != Past::Open) && !seat.unusable();
     if has_read || runs && scene.view.counted(id) {
         return Some(format!(
-            "{seat} could use its volume after the request: to replace only its data, run `{zk} resync {name} {seat}`"
+            "{seat} could use its volume after the request: to replace only its data, run `{}`",
+            scene.command("resync", id)
         ));
     }
     only_voter(scene, seat)
@@ -108,7 +109,6 @@ pub(super) fn only_voter(scene: &Scene<'_>, seat: &Seat<'_>) -> Option<String> {
 
 /// The step that replaces the volume, or the reason why it has to wait.
 fn begin(scene: &Scene<'_>, id: MemberId, reason: &str) -> Result<Turn, String> {
-    let (zk, name) = (scene.ensemble.plugin(), scene.ensemble.name());
     let seat = scene
         .view
         .all()
@@ -129,7 +129,8 @@ fn begin(scene: &Scene<'_>, id: MemberId, reason: &str) -> Result<Turn, String> 
         }
         Process::Running if seat.facts().is_some() => {
             return Err(format!(
-                "{seat} must wait {WHAT}: it runs; to replace only its data, run `{zk} resync {name} {seat}`"
+                "{seat} must wait {WHAT}: it runs; to replace only its data, run `{}`",
+                scene.command("resync", id)
             ));
         }
         Process::Running => {

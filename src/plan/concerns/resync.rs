@@ -85,7 +85,7 @@ fn go_on(scene: &Scene<'_>, seat: &Seat<'_>, facts: &MemberFacts) -> Turn {
         {
             Ok(()) => start(scene, id, "it is fenced for that"),
             Err(Closed::Unconfirmed) if scene.found.undecided.is_some() && !seat.unusable() => {
-                let command = format!("{} resync {} {seat}", scene.ensemble.plugin(), scene.ensemble.name());
+                let command = scene.command("resync", id);
                 scene.wait(id, WHAT, &format!("no majority agrees; if the leader is right, run `{command}`"))
             }
             Err(closed) => scene.closed(id, "to copy the leader's data", &closed),
@@ -229,11 +229,9 @@ pub(crate) fn automatic(scene: &Scene<'_>, id: MemberId) -> Turn {
         }
         ResyncPolicy::Automatic => begin(scene, id),
         ResyncPolicy::Manual => Turn::Wait(format!(
-            "{} needs the leader's data, and spec.resync.policy is Manual: to start the resync, run `{} resync {} {}`",
+            "{} needs the leader's data, and spec.resync.policy is Manual: to start the resync, run `{}`",
             scene.pod(id),
-            scene.ensemble.plugin(),
-            scene.ensemble.name(),
-            scene.pod(id)
+            scene.command("resync", id)
         )),
     }
 }

@@ -35,6 +35,11 @@ impl<'a> Scene<'a> {
         self.view.names.list(ids)
     }
 
+    /// The plugin's command that applies `verb` to a member.
+    pub(crate) fn command(&self, verb: &str, id: MemberId) -> String {
+        format!("{} {verb} {} {}", self.ensemble.plugin(), self.ensemble.name(), self.pod(id))
+    }
+
     /// Seconds for which a state must last before it counts.
     pub(crate) fn settle_seconds(&self) -> i64 {
         self.ensemble.spec.rollout.settle_seconds.into()
