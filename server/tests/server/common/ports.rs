@@ -11,7 +11,8 @@ static PORTS: Blocks =
 pub fn free_port() -> u16 {
     loop {
         let port = PORTS.next();
-        if TcpListener::bind(("127.0.0.1", port)).is_ok() {
+        // The probe covers all addresses, because a member can still listen at 127.0.0.2.
+        if TcpListener::bind(("0.0.0.0", port)).is_ok() {
             return port;
         }
     }
