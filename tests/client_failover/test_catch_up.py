@@ -1,10 +1,12 @@
 """How members come back: after a handover, by a snapshot, and by a long DIFF."""
 
+import re
 import shutil
 import signal
 import subprocess
 import time
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import pytest
 from zkharness import largest, wire
@@ -50,6 +52,29 @@ def test_a_diff_may_be_larger_than_the_memory_limit(make_ensemble):
     assert "mode=SNAP" not in member.log.read_text()
     assert max(one.peak_mib() for one in ensemble.members) < 128
     assert_no_digest_mismatch(ensemble.members)
+
+
+def bytes_read(member):
+    return int(re.search(r"rchar: (\d+)", Path(f"/proc/{member.pid}/io").read_text())[1])
+
+
+def test_the_parts_of_a_diff_do_not_read_the_log_again(make_ensemble):
+    """Fault: each part read the log from its start, so a small memory limit multiplied the cost."""
+    settings = {"memory.limitBytes": "128Mi", "snapshotSizeFactor": "1000", "snapCount": 10**6, "selfCheck.intervalMs": 0}
+    ensemble = make_ensemble([OURS] * 3, PATIENT | settings).start()
+    member, leader, size, count = follower_of(ensemble), ensemble.leader(), 100_000, 300
+    with client(member.address) as zk:
+        zk.create("/value")
+    member.stop()
+    with client(leader.address) as zk:
+        for _ in range(count):
+            zk.set("/value", bytes(size))
+    before = bytes_read(leader)
+    with client(member.start().address) as zk:
+        assert zk.set("/value", b"").version == count + 1
+    assert "mode=SNAP" not in member.log.read_text()
+    # The first part checks the whole DIFF, and each read ends with a full buffer.
+    assert bytes_read(leader) - before < 4 * size * count
 
 
 @pytest.mark.full

@@ -4,7 +4,7 @@
 //! finds them written and not durable; every other operation is carried out as a whole at the end, and a planned power cut can
 //! strike between any two of its steps. After an error everything is dropped until the next `Load`, as the core expects.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::path::Path;
 
@@ -22,8 +22,8 @@ use zk_jute::damage::{Gap, Offer};
 use zk_jute::image::{LogSink, SnapshotSource as _, UnappliedTail};
 use zk_jute::txn::{LoggedTxn, TxnDigest};
 use zk_store::{
-    MIN_RETAIN, MemberFiles, PendingSnapshot, ReceivedPart, SnapshotWriter, Store, StoreConfig, StoreError,
-    footprint,
+    LogPlace, MIN_RETAIN, MemberFiles, PendingSnapshot, ReceivedPart, SnapshotWriter, Store, StoreConfig,
+    StoreError, footprint,
 };
 
 use crate::disk::SimDisk;
@@ -103,6 +103,8 @@ pub struct Storage {
     /// The disk, for reads that bypass the store.
     disk: SimDisk,
     config: StoreConfig,
+    /// Where the last part of a DIFF ended. As in the server, it outlives changes of the logs.
+    place: Cell<Option<LogPlace>>,
     members: MemberFiles<SimDisk>,
     /// Bound: what the core lets be outstanding.
     queue: VecDeque<Job>,
@@ -130,6 +132,7 @@ impl Storage {
             store: Store::open(disk.clone(), config.clone()),
             disk: disk.clone(),
             config,
+            place: Cell::default(),
             members: member_files(disk),
             queue: VecDeque::new(),
             running: None,
@@ -153,7 +156,10 @@ impl Storage {
     ) -> Option<Vec<LoggedTxn>> {
         // The logs of a run are too short for parts of the real size.
         let part = part.map(|part| part.min(400));
-        zk_store::read_history(&self.disk, &self.config, from, until, most, part).ok().flatten()
+        let mut place = self.place.get();
+        let read = zk_store::read_history(&self.disk, &self.config, from, until, most, part, &mut place);
+        self.place.set(place);
+        read.ok().flatten()
     }
 
     /// Reads a part of `gap` for a damaged member. Logs are small here, and so is an offer.

@@ -43,6 +43,8 @@ const CONNECT_PAUSE: Duration = Duration::from_millis(100);
 const ACCEPTED_MAX: usize = 1024;
 /// Offers that are read at a time.
 const OFFERS_MAX: usize = 4;
+/// Places in the logs that the port keeps. A fast reader must not push out the place of a slow one.
+const PLACES_MAX: usize = 64;
 /// How long a closed link may take to send what was queued.
 const CLOSE_LIMIT: Duration = Duration::from_secs(2);
 
@@ -56,8 +58,8 @@ pub struct QuorumPort {
     next_accepted: AtomicU64,
     accepted: AtomicUsize,
     offers: Semaphore,
-    /// Where the last offers ended, newest first.
-    offered: Mutex<Vec<LogPlace>>,
+    /// Where the last offers and parts of a DIFF ended, newest first.
+    places: Mutex<Vec<LogPlace>>,
     /// Whether this member follows a leader, as an observer master must.
     pub follows: watch::Sender<bool>,
     runtime: tokio::runtime::Handle,
@@ -80,7 +82,7 @@ impl QuorumPort {
             next_accepted: AtomicU64::new(1),
             accepted: AtomicUsize::new(0),
             offers: Semaphore::new(OFFERS_MAX),
-            offered: Mutex::default(),
+            places: Mutex::default(),
             follows: watch::Sender::new(false),
             runtime,
             the_loop,
@@ -180,9 +182,12 @@ impl QuorumPort {
         let store = store_config(&self.config.storage);
         let limit =
             Duration::from_millis(self.config.peer.tick_ms.saturating_mul(self.config.peer.init_limit) / 2);
-        let reading = self
-            .runtime
-            .spawn_blocking(move || zk_store::read_history(&FileDisk, &store, from, until, most, part));
+        let port = self.clone();
+        let reading = self.runtime.spawn_blocking(move || {
+            port.resume(from, |place| {
+                zk_store::read_history(&FileDisk, &store, from, until, most, part, place)
+            })
+        });
         self.runtime.spawn(async move {
             let read = match timeout(limit, reading).await {
                 Ok(Ok(read)) => read.map_err(|error| error.to_string()),
@@ -206,26 +211,29 @@ impl QuorumPort {
         let this = self.clone();
         self.runtime.spawn_blocking(move || {
             let store = store_config(&this.config.storage);
-            let mut place = this
-                .offered
-                .lock()
-                .iter()
-                .copied()
-                .filter(|place| place.zxid <= gap.after)
-                .max_by_key(|place| place.zxid);
-            let read = this
-                .offers
-                .try_acquire()
-                .map(|_turn| zk_store::read_offer(&FileDisk, &store, gap, most, &mut place));
-            let mut offered = this.offered.lock();
-            *offered = place.into_iter().chain(offered.iter().copied()).take(OFFERS_MAX).collect();
-            drop(offered);
+            let offer = |place: &mut _| zk_store::read_offer(&FileDisk, &store, gap, most, place);
+            let read = this.offers.try_acquire().map(|_turn| this.resume(gap.after, offer));
             if let Ok(Err(error)) = &read {
                 warn!(%error, "the logs cannot be read");
             }
             let offer = Box::new(read.ok().and_then(Result::ok).unwrap_or(Offer::empty(gap)));
             this.driver.send(Message::Link { id: link, event: LinkEvent::Offer(offer), cost: 0 });
         });
+    }
+
+    /// Gives `read` the nearest known place up to `after`, and keeps the place where it ends.
+    fn resume<T>(&self, after: Zxid, read: impl FnOnce(&mut Option<LogPlace>) -> T) -> T {
+        let mut place = self
+            .places
+            .lock()
+            .iter()
+            .copied()
+            .filter(|place| place.zxid <= after)
+            .max_by_key(|place| place.zxid);
+        let result = read(&mut place);
+        let mut places = self.places.lock();
+        *places = place.into_iter().chain(places.iter().copied()).take(PLACES_MAX).collect();
+        result
     }
 
     async fn open(&self, to: ServerId, port: Port) -> io::Result<Stream> {

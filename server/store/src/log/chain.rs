@@ -13,7 +13,7 @@ use zk_jute::txn::LoggedTxn;
 
 use crate::disk::{Disk, DiskFile};
 use crate::error::StoreError;
-use crate::log::reader::{Damage, Intact, LogReader, Next, Opened, Rest};
+use crate::log::reader::{Damage, Intact, LogPlace, LogReader, Next, Opened, Rest};
 use crate::log::tail::LogTail;
 use crate::names::{Named, log_name};
 use crate::repair::Repair;
@@ -96,8 +96,20 @@ pub(crate) fn walk<D: Disk>(
     after: Option<Zxid>,
     visit: &mut dyn FnMut(&Path, u64, Seen) -> Result<(), StoreError>,
 ) -> Result<Walked, StoreError> {
+    walk_from(disk, logs, limit, after, None, visit)
+}
+
+/// As [`walk`]. If the first log has the record of `start`, the walk begins there. `after` must cover all before it.
+pub(crate) fn walk_from<D: Disk>(
+    disk: &D,
+    logs: &[Named],
+    limit: usize,
+    after: Option<Zxid>,
+    start: Option<LogPlace>,
+    visit: &mut dyn FnMut(&Path, u64, Seen) -> Result<(), StoreError>,
+) -> Result<Walked, StoreError> {
     let walked = Walked { last: after.unwrap_or(Zxid::ZERO), ..Walked::default() };
-    let mut walk = Walk { limit, after, doubt: None, previous: None, walked, visit };
+    let mut walk = Walk { limit, after, start, doubt: None, previous: None, walked, visit };
     for log in logs {
         walk.file(disk, &log.path)?;
     }
@@ -132,6 +144,7 @@ struct Walk<'a> {
     limit: usize,
     /// Transactions up to here are known to the caller.
     after: Option<Zxid>,
+    start: Option<LogPlace>,
     /// Damage since the last record, of which the next record must prove that it swallowed nothing.
     doubt: Option<Doubt>,
     previous: Option<Ended>,
@@ -150,6 +163,9 @@ impl Walk<'_> {
                 return Ok(());
             }
         };
+        if let Some(place) = self.start.take() {
+            reader.go_to(place)?;
+        }
         let start = reader.offset();
         let mut repeated: Option<(u64, Zxid)> = None;
         let mut newest = None;

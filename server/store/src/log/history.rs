@@ -9,6 +9,7 @@ use crate::config::StoreConfig;
 use crate::disk::Disk;
 use crate::error::StoreError;
 use crate::log::chain::{self, Seen};
+use crate::log::reader::LogPlace;
 use crate::names::Layout;
 use crate::record::lineage::read_lineage;
 use crate::{files, mutants};
@@ -29,6 +30,7 @@ enum Stop {
 /// deleted log leaves no gap.
 ///
 /// With `part`, it returns only the first transactions, of about so many bytes. It still checks the others, unless `most` is the largest number.
+/// `place` is where an earlier part ended, so that no part reads the start of its log again. It gets the end of this one.
 ///
 /// # Errors
 /// A disk that cannot be read. A gap or damage is no error here: it gives `None`.
@@ -39,11 +41,13 @@ pub fn read_history<D: Disk>(
     until: Zxid,
     most: usize,
     part: Option<usize>,
+    place: &mut Option<LogPlace>,
 ) -> Result<Option<Vec<LoggedTxn>>, StoreError> {
     let (mut found, mut bytes, mut proven, mut stop) = (Vec::new(), 0, false, None);
     let (mut file, epochs) = (PathBuf::new(), read_lineage(disk, cfg).epochs);
     let mut last = from;
-    let mut visit = |path: &Path, _, seen| {
+    let start = place.take().filter(|place| place.zxid <= from);
+    let mut visit = |path: &Path, offset, seen| {
         let Seen::New(txn) = seen else { return Ok(()) };
         let zxid = txn.zxid();
         let begins_log = file.as_os_str() != path.as_os_str();
@@ -60,7 +64,7 @@ pub fn read_history<D: Disk>(
             stop = Some(Stop::Useless);
         } else if found.is_empty() || part.is_none_or(|part| bytes <= part) {
             found.push(txn);
-            last = zxid;
+            (last, *place) = (zxid, Some(LogPlace { zxid, offset }));
         } else {
             last = zxid;
             stop = (most == usize::MAX).then_some(Stop::Full);
@@ -73,8 +77,8 @@ pub fn read_history<D: Disk>(
         }
     };
     let (logs, after) = (files::list_logs(disk, &Layout::new(cfg))?, Zxid(from.0 - 1));
-    let needed = chain::needed_after(&logs, after);
-    let walked = chain::walk(disk, needed, cfg.max_record, Some(after), &mut visit);
+    let needed = chain::needed_after(&logs, from);
+    let walked = chain::walk_from(disk, needed, cfg.max_record, Some(after), start, &mut visit);
     let ends = last == until && !found.is_empty();
     match (stop, walked) {
         (Some(Stop::Useless), _) => Ok(None),

@@ -118,6 +118,13 @@ pub(crate) enum Next {
     End(LogEnd),
 }
 
+/// Where a record was in its log.
+#[derive(Clone, Copy, Debug)]
+pub struct LogPlace {
+    pub zxid: Zxid,
+    pub(crate) offset: u64,
+}
+
 /// A cursor over the records of one file.
 pub(crate) struct LogReader<F> {
     window: Window<F>,
@@ -178,8 +185,15 @@ impl<F: DiskFile> LogReader<F> {
         self.window.has_unreadable
     }
 
-    pub(crate) const fn rewind(&mut self) {
-        self.offset = HEADER_LEN as u64;
+    /// Moves the cursor forward to `place` if this log has that record there, and returns whether it did.
+    pub(crate) fn go_to(&mut self, place: LogPlace) -> Result<bool, StoreError> {
+        let is_there = place.offset >= self.offset
+            && read_body(&mut self.window, place.offset, self.limit)?
+                .is_ok_and(|body| zxid_of(body) == Some(place.zxid));
+        if is_there {
+            self.offset = place.offset;
+        }
+        Ok(is_there)
     }
 
     /// Offset of what comes next.

@@ -9,10 +9,11 @@ use crate::disk::Disk;
 use crate::error::StoreError;
 use crate::files;
 use crate::log::chain::needed_after;
+use crate::log::reader::LogPlace;
 use crate::names::{Layout, Named};
 use crate::record::promise_files;
 use crate::record::promises::Promises;
-use crate::refill::salvage::{LogPlace, Salvage};
+use crate::refill::salvage::Salvage;
 
 /// The first intact transactions of `gap`, up to the record that reaches `most` bytes. Any thread may call this.
 ///

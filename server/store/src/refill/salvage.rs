@@ -5,16 +5,9 @@ use zk_jute::txn::LoggedTxn;
 
 use crate::disk::Disk;
 use crate::error::StoreError;
-use crate::log::reader::{LogReader, Next, Rest};
+use crate::log::reader::{LogPlace, LogReader, Next, Rest};
 use crate::mutants;
 use crate::names::Named;
-
-/// Where a record was in its log.
-#[derive(Clone, Copy, Debug)]
-pub struct LogPlace {
-    pub zxid: Zxid,
-    offset: u64,
-}
 
 /// An intact record.
 pub(crate) struct Salvaged {
@@ -121,11 +114,11 @@ impl<D: Disk> Salvage<D> {
             self.skipped = if reader.is_blank()? { None } else { self.skipped };
             self.note_damage(log.zxid);
         }
-        if let Some(LogPlace { zxid, offset }) = self.start.take() {
-            match reader.read_at(offset)? {
-                Next::Txn { txn, .. } if txn.zxid() == zxid => (self.last, self.skipped) = (zxid, Some(0)),
-                Next::Txn { .. } | Next::End(_) => reader.rewind(),
-            }
+        if let Some(place) = self.start.take()
+            && reader.go_to(place)?
+        {
+            reader.next()?;
+            (self.last, self.skipped) = (place.zxid, Some(0));
         }
         self.open = Some((log.zxid, reader));
         Ok(())

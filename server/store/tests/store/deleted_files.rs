@@ -22,7 +22,9 @@ fn a_learner_gets_no_history_across_the_place_where_a_log_may_be_missing() {
     let (disk, mut store) = logs(&[(1, 1, 4), (1, 5, 8), (2, 1, 3)]);
     log(&mut store, 3, 1..=2);
     let count = |from, until| {
-        read_history(&disk, &config(), from, until, 1 << 20, None).expect("readable").map(|txns| txns.len())
+        read_history(&disk, &config(), from, until, 1 << 20, None, &mut None)
+            .expect("readable")
+            .map(|txns| txns.len())
     };
     assert_eq!(count(zxid(1, 2), zxid(1, 8)), Some(6), "the counter shows that no log is missing");
     assert_eq!(count(zxid(2, 1), zxid(3, 2)), Some(4), "the epoch changes within a log");

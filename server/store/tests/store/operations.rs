@@ -386,6 +386,21 @@ fn the_offline_check_finds_a_hole_between_the_newest_snapshot_and_the_first_log(
 }
 
 #[test]
+fn the_place_of_any_earlier_part_changes_no_result() {
+    let (disk, _) = history();
+    let read = |from, place: &mut _| {
+        let found = read_history(&disk, &config(), zxid(1, from), zxid(1, 14), usize::MAX, Some(1), place);
+        found.expect("readable").map(|txns| txns.iter().map(LoggedTxn::zxid).collect::<Vec<_>>())
+    };
+    for (earlier, from) in (1..14).flat_map(|earlier| (1..14).map(move |from| (earlier, from))) {
+        let mut place = None;
+        read(earlier, &mut place);
+        assert_eq!(place.map(|place| place.zxid), Some(zxid(1, earlier + 1)));
+        assert_eq!(read(from, &mut place), Some(vec![zxid(1, from + 1)]), "after a part behind {earlier}");
+    }
+}
+
+#[test]
 fn a_leader_reads_the_range_after_any_logged_zxid_and_no_other() {
     let (disk, _) = history();
     let range = |after: Zxid| {
@@ -401,12 +416,12 @@ fn a_leader_reads_the_range_after_any_logged_zxid_and_no_other() {
         assert_eq!((end, seen.len()), (zxid(1, 14), 14 - after as usize));
     }
     let part = |from, until, most| {
-        let found = read_history(&disk, &config(), from, until, most, None).expect("readable");
+        let found = read_history(&disk, &config(), from, until, most, None, &mut None).expect("readable");
         found.map(|txns| txns.iter().map(LoggedTxn::zxid).collect::<Vec<_>>())
     };
     assert_eq!(part(zxid(1, 3), zxid(1, 6), 1 << 20), Some((4..=6).map(|n| zxid(1, n)).collect()));
     let first = |until, most| {
-        read_history(&disk, &config(), zxid(1, 3), until, most, Some(1))
+        read_history(&disk, &config(), zxid(1, 3), until, most, Some(1), &mut None)
             .expect("readable")
             .map(|txns| txns.len())
     };
