@@ -56,7 +56,7 @@ use crate::mutants::mutant;
 use crate::role::EndCause;
 use crate::session::LocalSessions;
 use crate::time::{Instant, Now};
-use crate::zab::base::{Ballot, Base, Ctx, RoleResult};
+use crate::zab::base::{Ballot, Base, Ctx, RoleResult, is_handover_mark};
 use crate::zab::leader::Leader;
 use crate::zab::learner::Learner;
 use crate::zab::refill_packets::Question;
@@ -390,7 +390,10 @@ impl Peer {
         let mut ctx = parts.ctx(&mut self.base);
         let flow = match &mut self.role {
             RoleState::Leading(leader) => leader.tick(&mut ctx),
-            RoleState::Learning(learner) => learner.tick(&mut ctx),
+            RoleState::Learning(learner) => {
+                self.waiting.refuse_overdue(now, ctx.out);
+                learner.tick(&mut ctx)
+            }
             RoleState::Standalone(standalone) => standalone.tick(&mut ctx),
             RoleState::Looking(election) => {
                 let actions = election.tick(self.base.quorum(), now);
@@ -428,6 +431,8 @@ impl Peer {
 
     fn link(&mut self, parts: &mut CtxParts<'_>, link: LinkId, event: LinkEvent) {
         let offers = self.offers_its_logs();
+        // The others can elect a successor before it has noticed the end of the old leader.
+        let is_early = self.waiting.has(link) || matches!(event, LinkEvent::Accepted) && self.is_successor();
         let mut ctx = parts.ctx(&mut self.base);
         let flow = match &mut self.role {
             RoleState::Leading(leader) if Question::is_in(&event) => {
@@ -436,6 +441,7 @@ impl Peer {
                 leader.link(&mut ctx, link, LinkEvent::Closed { reason })
             }
             RoleState::Leading(leader) => leader.link(&mut ctx, link, event),
+            RoleState::Learning(_) if is_early => return self.leaderless_link(parts, link, event),
             RoleState::Learning(learner) => learner.link(&mut ctx, link, event),
             RoleState::Unusable(Unusable { refilling: Some(refilling), .. }) if refilling.has_link(link) => {
                 return refilling.link(&mut ctx, link, &event);
@@ -457,6 +463,12 @@ impl Peer {
             }
         };
         self.conclude(parts, flow);
+    }
+
+    /// True if the leader that this member serves with is handing over to it.
+    fn is_successor(&self) -> bool {
+        let next = self.base.journal.next_uncommitted();
+        self.serves() == Some(true) && next.is_some_and(|txn| is_handover_mark(txn))
     }
 
     /// Ends the role if it said so.

@@ -1,4 +1,4 @@
-//! Links of learners that elected this member before its own election is decided. They are kept until it leads, and
+//! Links of learners that elected this member before its own election has begun or is decided. They are kept until it leads, and
 //! closed if another member does. The links of damaged members wait here for their answers.
 
 use std::collections::BTreeMap;

@@ -331,7 +331,7 @@ impl Ctx<'_> {
             self.base.last_expiry = self.base.last_expiry.max(zxid);
             self.base.clients.expiring(session, txn.header.cxid, self.out);
         }
-        if txn.header.client_id == 0 && matches!(txn.txn, Txn::Error { err: 0 }) {
+        if is_handover_mark(&txn) {
             self.observe(Observation::HandOverLogged(zxid.epoch()));
         }
         self.base.journal.handed_over(&txn, self.now.mono);
@@ -403,6 +403,11 @@ impl Ctx<'_> {
 /// The session that `txn` ends, although its client may still be connected.
 pub(crate) fn expired_by(txn: &LoggedTxn) -> Option<SessionId> {
     (is_expiry(txn) || first_of_piece(txn).is_some()).then_some(SessionId(txn.header.client_id))
+}
+
+/// True for the extra transaction of a handover. Until the next epoch, only the successor has it.
+pub(crate) const fn is_handover_mark(txn: &LoggedTxn) -> bool {
+    txn.header.client_id == 0 && matches!(txn.txn, Txn::Error { err: 0 })
 }
 
 const fn is_expiry(txn: &LoggedTxn) -> bool {
