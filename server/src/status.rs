@@ -85,7 +85,7 @@ fn ask(host: &str, port: u16, secure: bool) -> anyhow::Result<Option<String>> {
         return mode(socket);
     }
     let client = config::client::load(None, vec!["client.secure=true".to_owned()]).map_err(|faults| {
-        let faults: Vec<String> = faults.into_iter().map(|fault| fault.message).collect();
+        let faults: Vec<String> = faults.iter().map(ToString::to_string).collect();
         anyhow!("put the TLS settings of a client into CLIENT_JVMFLAGS: {}", faults.join("; "))
     })?;
     let connection = TlsClient::load(&client.tls.context("no TLS settings")?)?.connect(&mut socket, host)?;

@@ -105,7 +105,7 @@ def test_no_letter_of_latin_1_hides_a_required_login(tmp_path, monkeypatch, vari
 @pytest.mark.parametrize(
     ("variable", "text"),
     [
-        *(("SERVER_JVMFLAGS", text) for text in ('"-D{} -Xmx1g"', "'-D{}'", "\u2013D{}", "{}", "-Dx=y,-D{}")),
+        *(("SERVER_JVMFLAGS", text) for text in ('"-D{} -Xmx1g"', "'-D{}'", "\u2013D{}", "{}", "-Dx=y,-D{}", "-Xmx1g-D{}", "-Dx=y-D{}")),
         *(("JAVA_TOOL_OPTIONS", text) for text in ('"-Dfile.encoding=UTF-8 -D{}"', "\u201c-D{}\u201d", "-Dx=o'b -D{} -Dy=o'b")),
         *(("ZK_JAVA_PROPS", text) for text in ("zookeeper.4lw.commands.whitelist=srvr,ruok {}", "-Dx=y -D{}")),
     ],
@@ -128,3 +128,56 @@ def test_a_hidden_setting_is_named_beside_another_value(make_ensemble, monkeypat
     ensemble = make_ensemble([OURS])
     ensemble.start()
     assert "sessionRequireClientSASLAuth has no effect: write each" in ensemble[1].log.read_text()
+
+
+def refusal(tmp_path):
+    done = subprocess.run(command(OURS, Member(tmp_path, OURS).config), capture_output=True, text=True, timeout=30)
+    assert done.returncode == 2, done.stderr
+    return done.stderr
+
+
+def test_a_space_before_its_value_hides_no_required_login(tmp_path, monkeypatch):
+    monkeypatch.setenv("SERVER_JVMFLAGS", "-Dzookeeper.sessionRequireClientSASLAuth= true")
+    assert "sessionRequireClientSASLAuth has no effect: write each" in refusal(tmp_path)
+
+
+@pytest.mark.parametrize(("variable", "flag"), [("SERVER_JVMFLAGS", "@"), ("JDK_JAVA_OPTIONS", "@"), ("JAVA_TOOL_OPTIONS", "-XX:VMOptionsFile=")])
+def test_a_file_of_flags_can_require_a_login(tmp_path, monkeypatch, variable, flag):
+    """Fault: a Java server required the login, and this one ran without it."""
+    lines = ["# -Dzookeeper.sslQuorum=true", '-Dx="#1" "-Dzookeeper.sessionRequireClientSASLAuth=true" # the owner\'s wish']
+    (tmp_path / "flags").write_bytes("\r\n".join(lines).encode())
+    monkeypatch.setenv(variable, f"{flag}{tmp_path}/flags {flag}{tmp_path}/missing")
+    told = refusal(tmp_path)
+    assert "add authProvider.1=" in told and "ssl" not in told and "not closed" not in told
+
+
+@pytest.mark.parametrize(
+    ("variable", "text"),
+    [
+        ("JAVA_TOOL_OPTIONS", '-XX:OnOutOfMemoryError="/opt/notify.sh -Djava.security.auth.login.config=/opt/jaas.conf now"'),
+        ("SERVER_JVMFLAGS", "-Dotel.resource.attributes=service.name=zk,zookeeper.secureClientPort=2281"),
+        ("SERVER_JVMFLAGS", "@/no/such/file"),
+        ("ZK_JAVA_PROPS", "zookeeper.snapCount=777 # was zookeeper.sslQuorum=true"),
+    ],
+)
+def test_a_key_that_is_not_meant_for_the_server_stops_no_start(make_ensemble, monkeypatch, variable, text):
+    monkeypatch.setenv(variable, text)
+    assert make_ensemble([OURS]).start()[1].mode()
+
+
+@pytest.mark.parametrize(
+    ("variable", "text"),
+    [
+        ("JAVA_TOOL_OPTIONS", '"-Dzookeeper.snapCount=777 -Dzookeeper.ssl.keyStore.password=hunter2"'),
+        ("JAVA_TOOL_OPTIONS", '"-Djava.security.auth.login.config=/jaas.conf -Djavax.net.ssl.keyStorePassword=hunter2"'),
+        ("SERVER_JVMFLAGS", "-Dzookeeper.snapCount=777,-Dzookeeper.ssl.keyStore.password=hunter2"),
+        ("SERVER_JVMFLAGS", "-Dzookeeper.ssl.keyStore.password:hunter2"),
+        ("ZK_JAVA_PROPS", "zookeeper.snapCount=777 zookeeper.ssl.keyStore.password=hunter2"),
+    ],
+)
+def test_no_message_has_a_password_that_a_mistake_has_joined_to_another_setting(tmp_path, monkeypatch, variable, text):
+    monkeypatch.setenv(variable, text)
+    member = Member(tmp_path, OURS).launch()
+    wait_until(lambda: "********" in member.log.read_text(), 20, "a message quotes the setting")
+    member.kill()
+    assert "hunter2" not in member.log.read_text()

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use zk_jute::ServerId;
 
+use super::jvm_flags::{JvmFlags, Word, text_of};
 use super::keys::{entry, intended};
 use super::properties::{self, Origin, Property};
 use super::source::{Settings, canonical};
@@ -46,7 +47,7 @@ impl Sources {
         self.env_flags
             .words
             .iter()
-            .filter_map(|(variable, word)| Some(define(variable, word.strip_prefix("-D")?)))
+            .filter_map(|word| Some(define(word.variable, word.text.strip_prefix("-D")?)))
     }
 
     fn lines(&self) -> impl Iterator<Item = Property> {
@@ -63,9 +64,8 @@ impl Sources {
 
     /// Warns of each key that works here, and that a Java server would not read from its source. Members would differ without a sign.
     pub(super) fn warn_of_differences(&self, in_file: &[Property], settings: &mut Settings) {
-        for variable in &self.env_flags.unclosed {
-            let text = "a quote is not closed, so each space ends a flag, and a Java server does not start: close or remove the quote";
-            settings.warn(Origin::whole(variable), text.to_owned());
+        for (variable, text) in &self.env_flags.mistakes {
+            settings.warn(Origin::whole(variable), text.clone());
         }
         // The operator writes the file, and no Java server reads that.
         let lines = in_file.iter().filter(|_| self.namespace.is_none()).map(|line| (line.clone(), true));
@@ -88,19 +88,28 @@ impl Sources {
 
     /// Reports each setting that a variable mentions and does not set, whatever hides it.
     pub(super) fn report_hidden(&self, settings: &mut Settings) {
-        let flags = self.env_flags.words.iter().map(|(variable, word)| {
-            let form = "write each flag as -DKEY=VALUE, between spaces and outside of quotes";
-            (Origin::whole(variable), word.clone(), word.starts_with("-D"), form)
-        });
-        let lines = self.lines().map(|Property { key, value, origin }| {
-            let form = "write each KEY=VALUE on a line of its own, without -D";
-            (origin, format!("{key}={value}"), key.starts_with(char::is_alphabetic), form)
-        });
-        for (origin, text, is_well_formed, form) in flags.chain(lines) {
-            let parts = text.split(|letter: char| letter.is_whitespace() || ",;".contains(letter));
-            // Other checks cover the key of a well-formed property.
-            for (key, value) in parts.skip(is_well_formed.into()).filter_map(mentioned) {
-                settings.report_lost(origin.clone(), &key, value, format!("{key} has no effect: {form}"));
+        let words = &self.env_flags.words;
+        for (at, Word { variable, text, has_quoted_value }) in words.iter().enumerate() {
+            // A space after the equals sign has made a word of the value.
+            let value = words.get(at + 1).filter(|next| text.ends_with('=') && !next.text.starts_with('-'));
+            let whole = format!("{text}{}", value.map_or("", |next| &next.text));
+            for (key, value) in hidden(&whole, text.starts_with("-D") && value.is_none()) {
+                let form = "write each flag as -DKEY=VALUE, between spaces and outside of quotes";
+                let (origin, message) = (Origin::whole(variable), format!("{key} has no effect: {form}"));
+                if *has_quoted_value {
+                    // It may be the option of another program.
+                    settings.warn(origin, message);
+                } else {
+                    settings.report_lost(origin, &key, &value, message);
+                }
+            }
+        }
+        for Property { key, value, origin } in self.lines() {
+            let line = format!("{key}={value}").replace([',', ';'], " ");
+            for (key, value) in hidden(&line, key.starts_with(char::is_alphabetic)) {
+                let message =
+                    format!("{key} has no effect: write each KEY=VALUE on a line of its own, without -D");
+                settings.report_lost(origin.clone(), &key, &value, message);
             }
         }
     }
@@ -115,11 +124,10 @@ impl Sources {
             settings.warn(Origin::whole(&script.display().to_string()), text.to_owned());
         }
         for flag in ["-javaagent", "-Dcom.sun.management.jmxremote.port"] {
-            if let Some((variable, _)) = self.env_flags.words.iter().find(|(_, word)| word.starts_with(flag))
-            {
+            if let Some(word) = self.env_flags.words.iter().find(|word| word.text.starts_with(flag)) {
                 let text =
                     format!("{flag} has no effect: there is no JVM; docs/metrics.md names the replacements");
-                settings.warn(Origin::whole(variable), text);
+                settings.warn(Origin::whole(word.variable), text);
             }
         }
     }
@@ -132,64 +140,21 @@ impl Sources {
     }
 }
 
-/// The flags that a JVM would get from the environment.
-#[derive(Clone, Debug, Default)]
-pub struct JvmFlags {
-    /// The words with their variables, in the order of rising precedence. Only `-Dkey=value` counts.
-    pub words: Vec<(&'static str, String)>,
-    /// The variables that end inside a quote.
-    pub unclosed: Vec<&'static str>,
-}
-
-impl JvmFlags {
-    /// Reads the JVM's own variables, and those of a script that passes `variable`.
-    pub(super) fn read(variable: &'static str) -> Self {
-        let mut flags = Self::default();
-        for name in ["JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS", variable, "JVMFLAGS", "_JAVA_OPTIONS"] {
-            // A JVM knows quotes in its own variables. The shell of a script does not.
-            let quotes: &[char] = if name.ends_with("_OPTIONS") { &['"', '\''] } else { &[] };
-            let text = text_of(name).unwrap_or_default();
-            let words = split(&text, quotes).unwrap_or_else(|| {
-                // Any quote can be the wrong one, and could hide a flag that requires a login. So none joins words.
-                flags.unclosed.push(name);
-                let plain = |word: &str| vec![word.trim_start_matches(quotes).to_owned()];
-                text.split_whitespace()
-                    .flat_map(|word| split(word, quotes).unwrap_or_else(|| plain(word)))
-                    .collect()
-            });
-            flags.words.extend(words.into_iter().map(|word| (name, word)));
-        }
-        flags
-    }
+/// The settings that `text` mentions before any comment. If it `is_well_formed`, other checks cover the first one.
+fn hidden(text: &str, is_well_formed: bool) -> Vec<(String, String)> {
+    let text = text.replace("-D", " -D");
+    let parts = text.split_whitespace().skip(is_well_formed.into()).take_while(|part| *part != "#");
+    parts.filter_map(mentioned).collect()
 }
 
 /// The known key and its value, if `part` is `KEY=VALUE` or `-DKEY=VALUE` with any quotes and dashes.
-fn mentioned(part: &str) -> Option<(String, &str)> {
+fn mentioned(part: &str) -> Option<(String, String)> {
     let (written, value) = part.trim_matches(|letter: char| !letter.is_alphanumeric()).split_once('=')?;
     let names = [written].into_iter().chain(written.strip_prefix('D'));
     let key = names
         .map(|name| intended(name).unwrap_or_else(|| name.to_owned()))
         .find(|key| entry(key).is_some())?;
-    Some((key, value))
-}
-
-/// Decodes a variable as a file, so a byte that is not UTF-8 hides no other setting.
-fn text_of(variable: &str) -> Option<String> {
-    std::env::var_os(variable).map(|text| zk_plain::file::decode(text.as_encoded_bytes()))
-}
-
-/// The words of `text` without their `quotes`. `None` if a quote is not closed.
-fn split(text: &str, quotes: &[char]) -> Option<Vec<String>> {
-    let (mut words, mut open) = (vec![String::new()], None);
-    for letter in text.chars() {
-        match open {
-            Some(quote) if quote == letter => open = None,
-            None if quotes.contains(&letter) => open = Some(letter),
-            None if letter.is_whitespace() => words.push(String::new()),
-            _ => words.last_mut()?.push(letter),
-        }
-    }
-    open.is_none().then_some(words)
+    Some((key, value.to_owned()))
 }
 
 /// True for the properties of ZooKeeper. `JVMFLAGS` may contain properties for Java itself.

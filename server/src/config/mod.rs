@@ -14,6 +14,7 @@ mod environment;
 mod follow;
 mod home;
 mod jaas;
+mod jvm_flags;
 pub mod keys;
 mod members;
 mod memory;
@@ -37,8 +38,9 @@ mod tls_side;
 mod typed;
 
 pub use build::{Loaded, knows_old_ttls, load, load_for_client_port, written_value};
-pub use environment::{JvmFlags, Sources};
+pub use environment::Sources;
 pub use home::Home;
+pub use jvm_flags::JvmFlags;
 pub use memory::MemorySettings;
 pub use pauses::PauseConfig;
 pub use reload::Reading;

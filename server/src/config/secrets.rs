@@ -18,9 +18,22 @@ pub(super) fn shown<'a>(key: &str, value: &'a str) -> &'a str {
     if is_secret(key) { HIDDEN } else { value }
 }
 
+/// `text` without the value of each `KEY=VALUE` or `KEY:VALUE` that is secret. A typing mistake can make one a part of another setting.
+pub(super) fn masked(text: &str) -> String {
+    let mask = |word: &str| {
+        let has_secret = |at: &usize| {
+            let key = word[..*at].rsplit(['/', '=', ':']).next().unwrap_or_default();
+            is_secret(key) && at + 1 < word.len()
+        };
+        let cut = word.match_indices(['=', ':']).map(|(at, _)| at).find(has_secret);
+        cut.map_or_else(|| word.to_owned(), |at| format!("{}{HIDDEN}", &word[..=at]))
+    };
+    text.split(' ').map(mask).collect::<Vec<_>>().join(" ")
+}
+
 /// Properties for display.
 pub fn without_secrets(properties: &BTreeMap<String, String>) -> BTreeMap<String, String> {
-    properties.iter().map(|(key, value)| (key.clone(), shown(key, value).to_owned())).collect()
+    properties.iter().map(|(key, value)| (masked(key), masked(shown(key, value)))).collect()
 }
 
 /// The text of a configuration file with its secrets hidden, in whatever syntax they are written. It has no comments,

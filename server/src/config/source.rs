@@ -6,7 +6,7 @@ use std::path::Path;
 
 use super::keys::{self, Treatment};
 use super::properties::{Origin, Property};
-use super::secrets::shown;
+use super::secrets::{masked, shown};
 use super::strictness::{asks_for_protection, meaning, system_name};
 use super::tls_side::Side;
 
@@ -31,7 +31,7 @@ pub struct Diagnostic {
 
 impl fmt::Display for Diagnostic {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", self.origin, self.message)
+        f.write_str(&masked(&format!("{}: {}", self.origin, self.message)))
     }
 }
 

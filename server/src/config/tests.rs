@@ -4,6 +4,7 @@ mod protection;
 
 use std::path::PathBuf;
 
+use super::jvm_flags::Word;
 use super::metrics::Protocol;
 use super::properties::{self, Origin};
 use super::sasl::LoginConfig;
@@ -535,7 +536,8 @@ fn an_id_the_platform_gives_must_agree_with_myid() {
 }
 
 fn words(flags: &str) -> JvmFlags {
-    let words = flags.split(' ').map(|word| ("JVMFLAGS", word.to_owned())).collect();
+    let word = |text: &str| Word { variable: "JVMFLAGS", text: text.to_owned(), has_quoted_value: false };
+    let words = flags.split(' ').map(word).collect();
     JvmFlags { words, ..JvmFlags::default() }
 }
 
