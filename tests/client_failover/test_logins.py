@@ -15,6 +15,12 @@ from zkharness.servers import OURS, Member, command, wait_until
 LOGIN_REQUIRED = -124
 
 
+def refusal(tmp_path):
+    done = subprocess.run(command(OURS, Member(tmp_path, OURS).config), capture_output=True, text=True, timeout=30)
+    assert done.returncode == 2, done.stderr
+    return done.stderr
+
+
 @pytest.fixture
 def logins(make_ensemble):
     found = Logins(make_ensemble([OURS] * 3))
@@ -98,8 +104,8 @@ def test_no_quote_hides_a_required_login(tmp_path, make_ensemble, monkeypatch, f
 def test_no_letter_of_latin_1_hides_a_required_login(tmp_path, monkeypatch, variable, prefix):
     """Fault: one byte that is not UTF-8 dropped the whole variable, and the server ran without logins."""
     monkeypatch.setenv(variable, os.fsdecode(b"%bowner=M\xfcller\n%bzookeeper.sessionRequireClientSASLAuth=true" % (prefix, prefix)))
-    done = subprocess.run(command(OURS, Member(tmp_path, OURS).config), capture_output=True, text=True, timeout=30)
-    assert done.returncode == 2 and variable in done.stderr and "add authProvider.1=" in done.stderr
+    told = refusal(tmp_path)
+    assert variable in told and "add authProvider.1=" in told
 
 
 @pytest.mark.parametrize(
@@ -113,8 +119,8 @@ def test_no_letter_of_latin_1_hides_a_required_login(tmp_path, monkeypatch, vari
 def test_a_setting_that_its_variable_hides_is_named(tmp_path, make_ensemble, monkeypatch, variable, text):
     """Fault: the server ran without logins, and gave no warning."""
     monkeypatch.setenv(variable, text.format("zookeeper.sessionRequireClientSASLAuth=true"))
-    done = subprocess.run(command(OURS, Member(tmp_path, OURS).config), capture_output=True, text=True, timeout=30)
-    assert done.returncode == 2 and variable in done.stderr and "sessionRequireClientSASLAuth has no effect: write each" in done.stderr
+    told = refusal(tmp_path)
+    assert variable in told and "sessionRequireClientSASLAuth has no effect: write each" in told
     monkeypatch.setenv(variable, text.format("zookeeper.sessionRequireClientSASLAuth=false"))
     ensemble = make_ensemble([OURS])
     ensemble.start()
@@ -128,12 +134,6 @@ def test_a_hidden_setting_is_named_beside_another_value(make_ensemble, monkeypat
     ensemble = make_ensemble([OURS])
     ensemble.start()
     assert "sessionRequireClientSASLAuth has no effect: write each" in ensemble[1].log.read_text()
-
-
-def refusal(tmp_path):
-    done = subprocess.run(command(OURS, Member(tmp_path, OURS).config), capture_output=True, text=True, timeout=30)
-    assert done.returncode == 2, done.stderr
-    return done.stderr
 
 
 def test_a_space_before_its_value_hides_no_required_login(tmp_path, monkeypatch):
