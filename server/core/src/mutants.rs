@@ -1,4 +1,4 @@
-//! Named wrong behaviours, each taken from a real fault, to show that the simulator finds it.
+//! Named wrong behaviours, which show that the simulator finds them. Add one for an oracle or an exception, and not for each fix.
 //!
 //! Without the cargo feature `mutants` every `mutant!` is the constant `false`. The code is the same with and without it, so
 //! the tests and lints of one build cover both.

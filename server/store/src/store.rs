@@ -58,7 +58,7 @@ impl<D: Disk> Store<D> {
             epochs: Epochs::default(),
             snapshots: KnownSnapshots::default(),
             notes: Notes::default(),
-            inherited: Inherited::Unsynced,
+            inherited: Inherited::default(),
         }
     }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use zk_jute::OpCode;
 
-use super::limits::{Arrival, Guest};
+use super::limits::Arrival;
 use super::meter::{Meter, Metered, first_path};
 use super::{ClientConn, CloseReason};
 use crate::time::Now;
@@ -38,19 +38,7 @@ impl ClientConn {
     pub(super) fn join_tenant(&mut self, has_logged_in: bool) {
         let tenants = &self.config.limits.tenants;
         let version = tenants.version();
-        let hosting = |path: &Arc<str>| tenants.host(self.identity.ids(), |chroot| chroot == &**path);
-        let tenant = tenants
-            .of(self.identity.ids())
-            .or_else(|| if let Guest::At(path) = &self.guest { hosting(path) } else { None });
-        match &tenant {
-            Some(_) if matches!(self.guest, Guest::At(_)) => {}
-            None if tenants.host(self.identity.ids(), |_| true).is_some() => {
-                self.guest = Guest::Listed {
-                    since_login: has_logged_in || self.guest == Guest::Listed { since_login: true },
-                };
-            }
-            _ => self.guest = Guest::No,
-        }
+        let tenant = self.guest.find(tenants, self.identity.ids(), has_logged_in);
         let tenant = tenant.filter(|_| self.ending.is_welcome());
         if tenant.is_some() || self.flow.has_limiter() {
             let limit = |tenant: &Arc<super::Tenant>| {
@@ -70,14 +58,11 @@ impl ClientConn {
 
     /// Makes a guest count for the application whose chroot this request names. False if that ends the session.
     pub(super) fn visit(&mut self, op: i32, body: &[u8]) -> bool {
-        let Guest::Listed { since_login } = self.guest else { return true };
+        if !self.guest.is_listed() {
+            return true;
+        }
         let path = OpCode::from_i32(op).and_then(|op| first_path(op, body)).unwrap_or_default();
-        let is_inside = |chroot: &str| {
-            path.strip_prefix(chroot.as_bytes())
-                .is_some_and(|rest| rest.first().is_none_or(|next| *next == b'/'))
-        };
-        if let Some(host) = self.config.limits.tenants.host(self.identity.ids(), is_inside) {
-            self.guest = Guest::At(host.name.clone());
+        if let Some(since_login) = self.guest.visit(&self.config.limits.tenants, self.identity.ids(), path) {
             self.join_tenant(since_login);
         }
         self.ending.is_welcome()

@@ -35,7 +35,7 @@ impl ClientConn {
         self.turn.has_stopped()
             || self.closing().is_some()
             || self.mobility.is_departing()
-            || self.read_is_away()
+            || self.long_reads.is_away()
             || self.output_full()
     }
 

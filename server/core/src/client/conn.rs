@@ -14,9 +14,10 @@ use super::ending::Ending;
 use super::fifo::Fifo;
 use super::flow::{FlowControl, Reading};
 use super::frame::{announced, take_frame};
+use super::guest::Guest;
 use super::identity::Identity;
 use super::liveness::Liveness;
-use super::long_work::{LongWork, NextRead};
+use super::long_work::LongReads;
 use super::meter::Meter;
 use super::output::Output;
 use super::pace::Pace;
@@ -28,7 +29,6 @@ use super::wire::Wire;
 use super::{ClientConfig, CloseReason, ConnInfo, Inbox};
 use crate::Shared;
 use crate::input::{ClientCommand, ConnId};
-use crate::sasl::SaslServer;
 use crate::time::{Instant, Now};
 
 /// The longest packet of a client that lacks a required login. A Kerberos ticket of Active Directory has up to 48 kB.
@@ -61,12 +61,9 @@ pub struct ClientConn {
     pub(super) turn: Turn,
     pub(super) flow: FlowControl,
     pub(super) identity: Identity,
-    pub(super) guest: super::limits::Guest,
-    /// The client may log in with this.
-    pub(super) sasl: Option<SaslServer>,
+    pub(super) guest: Guest,
     pub(super) fifo: Fifo,
-    pub(super) next_read: NextRead,
-    pub(super) long_work: Option<Box<LongWork>>,
+    pub(super) long_reads: LongReads,
     pub(super) waker: Waker,
     pace: Pace,
     /// The bytes that the last turn has left in the input.
@@ -103,11 +100,9 @@ impl ClientConn {
             wire: Wire::default(),
             turn: Turn::default(),
             identity: Identity::of(peer_ip),
-            guest: super::limits::Guest::No,
-            sasl: None,
+            guest: Guest::default(),
             fifo: Fifo::default(),
-            next_read: NextRead::Unseen,
-            long_work: None,
+            long_reads: LongReads::default(),
             waker: Waker::noop().clone(),
             pace: Pace::default(),
             input_left: 0,
@@ -312,7 +307,7 @@ impl ClientConn {
         self.unwritten.clear();
         self.flow.close();
         // First, because a read that is away may still set watches.
-        self.next_read = NextRead::Unseen;
+        self.long_reads.forget();
         if !self.shared.watches.lock().remove_some(self.conn) {
             self.hand_over(Weak::new());
         }

@@ -8,6 +8,7 @@ use zk_jute::records::Id;
 use super::chroots::Chroots;
 use crate::config::Rules;
 use crate::pipeline::auth::{Refusal, ip_id, suffices};
+use crate::sasl::SaslServer;
 
 /// Identities of one connection. They are sent with every write, so their bytes are limited too: a hundred identities
 /// of a megabyte each would make a packet that no leader reads, and every follower that forwards it would lose its
@@ -23,11 +24,18 @@ pub(super) struct Identity {
     /// The chroots whose passwords are among `ids`, if the rules take those as logins.
     chroot_logins: Vec<String>,
     chroots: Chroots,
+    /// The client may log in with this.
+    sasl: Option<SaslServer>,
 }
 
 impl Identity {
     pub(super) fn of(address: IpAddr) -> Self {
-        Self { ids: Arc::from([ip_id(address)]), chroot_logins: Vec::new(), chroots: Chroots::default() }
+        Self {
+            ids: Arc::from([ip_id(address)]),
+            chroot_logins: Vec::new(),
+            chroots: Chroots::default(),
+            sasl: None,
+        }
     }
 
     pub(super) const fn ids(&self) -> &Arc<[Id]> {
@@ -36,6 +44,14 @@ impl Identity {
 
     pub(super) const fn chroots(&self) -> &Chroots {
         &self.chroots
+    }
+
+    pub(super) fn offer_sasl(&mut self, server: SaslServer) {
+        self.sasl = Some(server);
+    }
+
+    pub(super) const fn sasl(&mut self) -> Option<&mut SaslServer> {
+        self.sasl.as_mut()
     }
 
     pub(super) fn digests(&self) -> impl Iterator<Item = &str> {

@@ -117,7 +117,7 @@ impl ClientConn {
 
     /// The client may log in with SASL, once. Without this call its tokens get empty answers.
     pub fn offer_sasl(&mut self, server: SaslServer) {
-        self.sasl = Some(server);
+        self.identity.offer_sasl(server);
     }
 
     pub(super) fn on_sasl(&mut self, received: Received, xid: i32, body: Bytes) {
@@ -128,7 +128,7 @@ impl ClientConn {
             Err(code) => return self.answer(received, ready(xid, op, 0, code)),
         };
         // As upstream, a server without SASL answers every token with an empty one, and the connection stays open.
-        let Some(server) = &mut self.sasl else { return self.answer_token(received, xid, None) };
+        let Some(server) = self.identity.sasl() else { return self.answer_token(received, xid, None) };
         match server.evaluate(&token) {
             Ok(Answer::Challenge(challenge)) => self.answer_token(received, xid, Some(&challenge)),
             Ok(Answer::Done { token, user }) => match self.add_ids(sasl_ids(&user, &self.config.rules)) {

@@ -21,13 +21,66 @@ pub(super) type Found = (ReadReply, Option<Arc<str>>);
 
 /// The read at the front of the queue.
 #[derive(Debug, Default)]
-pub(super) enum NextRead {
+enum NextRead {
     #[default]
     Unseen,
     /// It is long, and waits for memory. Its cost takes long to find, too.
     Weighed(ReadCost),
     /// Another thread has it. Events stay in the inbox meanwhile, because only its zxid tells which of them come first.
     Away(Arc<Mutex<LongRead>>),
+}
+
+/// What a connection has given to another thread, or is about to give.
+#[derive(Debug, Default)]
+pub(super) struct LongReads {
+    next: NextRead,
+    work: Option<Box<LongWork>>,
+}
+
+impl LongReads {
+    pub(super) const fn is_away(&self) -> bool {
+        matches!(self.next, NextRead::Away(_))
+    }
+
+    pub(super) fn is_running(&self) -> bool {
+        matches!(&self.next, NextRead::Away(read) if read.lock().found.is_none())
+    }
+
+    pub(super) fn keep_cost(&mut self, cost: ReadCost) {
+        self.next = NextRead::Weighed(cost);
+    }
+
+    pub(super) fn take_cost(&mut self) -> Option<ReadCost> {
+        if let NextRead::Weighed(cost) = std::mem::take(&mut self.next) { Some(cost) } else { None }
+    }
+
+    /// The result belongs into a [`LongWork`].
+    pub(super) fn send(&mut self, read: Read) -> Weak<Mutex<LongRead>> {
+        let read = Arc::new(Mutex::new(LongRead { asked: Some(read), found: None }));
+        let sent = Arc::downgrade(&read);
+        self.next = NextRead::Away(read);
+        sent
+    }
+
+    pub(super) fn take_found(&mut self) -> Option<Found> {
+        if let NextRead::Away(read) = std::mem::take(&mut self.next) {
+            read.lock().found.take()
+        } else {
+            None
+        }
+    }
+
+    pub(super) fn forget(&mut self) {
+        self.next = NextRead::Unseen;
+    }
+
+    pub(super) fn queue(&mut self, work: LongWork) {
+        self.work = Some(Box::new(work));
+    }
+
+    pub(super) const fn take_work(&mut self) -> Option<Box<LongWork>> {
+        self.work.take()
+    }
 }
 
 /// The client that reads.
@@ -69,8 +122,8 @@ impl Caller {
 /// A long read. Its connection owns it, so its memory ends with the connection.
 #[derive(Debug)]
 pub(super) struct LongRead {
-    pub asked: Option<Read>,
-    pub found: Option<Found>,
+    asked: Option<Read>,
+    found: Option<Found>,
 }
 
 /// Carries out a long read. If the connection has ended, it removes its watches.

@@ -24,6 +24,7 @@ mod ending;
 mod fifo;
 mod flow;
 mod frame;
+mod guest;
 mod handshake;
 mod identity;
 mod inbox;

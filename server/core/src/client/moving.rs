@@ -44,7 +44,7 @@ impl ClientConn {
     }
 
     pub(super) fn departure_deadline(&self) -> Option<Instant> {
-        self.mobility.waits_until().filter(|_| !self.output_full() && !self.read_is_away())
+        self.mobility.waits_until().filter(|_| !self.output_full() && !self.long_reads.is_away())
     }
 
     /// Takes the next steps of a departure, as far as the output has room.
@@ -52,7 +52,7 @@ impl ClientConn {
         if !self.mobility.is_departing()
             || self.closing().is_some()
             || self.output_full()
-            || self.read_is_away()
+            || self.long_reads.is_away()
         {
             return;
         }

@@ -5,7 +5,6 @@ use zk_jute::Zxid;
 
 use super::ClientConn;
 use super::frame::Peeked;
-use super::limits::Guest;
 use crate::shared::Service;
 use crate::time::Now;
 use crate::tree::PlainRead;
@@ -25,11 +24,7 @@ impl ClientConn {
             Some((request, PlainRead::parse(request.op, request.body)?))
         })
         .peekable();
-        if !is_idle
-            || reads.peek().is_none()
-            || !self.is_admitted()
-            || matches!(self.guest, Guest::Listed { .. })
-        {
+        if !is_idle || reads.peek().is_none() || !self.is_admitted() || self.guest.is_listed() {
             return false;
         }
         let shared = self.shared.clone();

@@ -1,12 +1,12 @@
 //! When and where the next read of a connection runs. It may wait for memory or for the next turn, or go to another thread.
 
-use std::sync::{Arc, Weak};
+use std::sync::Weak;
 
 use parking_lot::Mutex;
 use zk_jute::{ErrorCode, OpCode, Zxid};
 
 use super::fifo::Read;
-use super::long_work::{Caller, LongRead, LongWork, NextRead};
+use super::long_work::{Caller, LongRead, LongWork};
 use super::unwritten::Reply;
 use super::{ClientConn, CloseReason};
 use crate::shared::Service;
@@ -19,7 +19,7 @@ const BODY_MAX: usize = i32::MAX as usize - 20;
 impl ClientConn {
     /// Work for a thread that serves no sockets. The owner of the socket must ask after each call that drives or closes.
     pub fn take_long_work(&mut self) -> Option<Box<LongWork>> {
-        self.long_work.take()
+        self.long_reads.take_work()
     }
 
     /// Takes turns and does the long work, until the connection waits. For a thread that serves no other connection.
@@ -30,13 +30,9 @@ impl ClientConn {
         }
     }
 
-    pub(super) const fn read_is_away(&self) -> bool {
-        matches!(self.next_read, NextRead::Away(_))
-    }
-
     pub(super) fn hand_over(&mut self, read: Weak<Mutex<LongRead>>) {
         let (shared, config, waker) = (self.shared.clone(), self.config.clone(), self.waker.clone());
-        self.long_work = Some(Box::new(LongWork { shared, config, caller: self.caller(), read, waker }));
+        self.long_reads.queue(LongWork { shared, config, caller: self.caller(), read, waker });
     }
 
     fn caller(&self) -> Caller {
@@ -51,8 +47,8 @@ impl ClientConn {
 
     /// True if the next request cannot be answered now. Otherwise a read has the memory for its answer.
     pub(super) fn next_step_waits(&mut self, now: Now) -> bool {
-        if let NextRead::Away(read) = &self.next_read {
-            return read.lock().found.is_none();
+        if self.long_reads.is_away() {
+            return self.long_reads.is_running();
         }
         if self.withholds_reads() {
             return true;
@@ -62,10 +58,8 @@ impl ClientConn {
             return true;
         }
         let (rules, backlog) = (&self.config.rules, &self.shared.backlog);
-        let cost = match std::mem::take(&mut self.next_read) {
-            NextRead::Weighed(cost) => cost,
-            _ => ReadCost::of(&self.shared, rules, self.session.id(), *op, body),
-        };
+        let weigh = || ReadCost::of(&self.shared, rules, self.session.id(), *op, body);
+        let cost = self.long_reads.take_cost().unwrap_or_else(weigh);
         let is_long = cost.work > rules.atomic_nodes();
         let fits = !backlog.is_full() || cost.own.max(cost.shared) <= backlog.answers.share();
         if !fits || cost.own == 0 {
@@ -73,26 +67,27 @@ impl ClientConn {
         }
         if !fits || cost.own > 0 && !self.unwritten.reserved.take(cost.own, now.mono, &self.waker) {
             self.flow.wait_for_answer_memory(now.mono);
-            self.next_read = if is_long { NextRead::Weighed(cost) } else { NextRead::Unseen };
+            if is_long {
+                self.long_reads.keep_cost(cost);
+            }
             return true;
         }
         self.turn.spend(cost.work);
         if is_long {
-            let read = Arc::new(Mutex::new(LongRead { asked: Some(read.clone()), found: None }));
-            self.hand_over(Arc::downgrade(&read));
-            self.next_read = NextRead::Away(read);
+            let read = self.long_reads.send(read.clone());
+            self.hand_over(read);
         }
         is_long
     }
 
     pub(super) fn read(&mut self, now: Now, since: Instant, read: Read) {
         let (xid, op) = (read.xid, read.op);
-        let found = match (std::mem::take(&mut self.next_read), self.read_keeper_node(&read)) {
-            (_, Some(response)) => {
+        let found = self.long_reads.take_found();
+        let found = match self.read_keeper_node(&read) {
+            Some(response) => {
                 Some((ReadReply::without_tree(&self.shared, Ok(Answer::Whole(response))), None))
             }
-            (NextRead::Away(read), None) => read.lock().found.take(),
-            (NextRead::Unseen | NextRead::Weighed(_), None) => None,
+            None => found,
         };
         let (ReadReply { zxid, result, events }, path) =
             found.unwrap_or_else(|| self.caller().read(&self.shared, &self.config, read));

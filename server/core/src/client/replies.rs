@@ -171,7 +171,7 @@ impl ClientConn {
             && !self.output_full()
             && !self.inbox.is_empty()
             && self.mobility.listed().is_none()
-            && !self.read_is_away()
+            && !self.long_reads.is_away()
         {
             // The answer to a write must not overtake a read or a ping that waits for the lease.
             let blocked = self.withholds_reads() && self.fifo.next_needs_lease();

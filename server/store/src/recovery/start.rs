@@ -31,7 +31,7 @@ use crate::recovery::judge::Fault;
 use crate::recovery::log_volume;
 use crate::repair::Repair;
 use crate::snapshot::reader::{NullSink, load_within};
-use crate::state::{HistoryEnd, Inherited};
+use crate::state::{HistoryEnd, Synced};
 use crate::store::Store;
 
 /// Snapshots that are tried before giving up (upstream's number).
@@ -272,11 +272,11 @@ impl<D: Disk> Store<D> {
         for (dir, parent) in [snaps].into_iter().chain(logs) {
             self.disk.create_dir_all(dir).map_err(StoreError::io(dir, "create"))?;
             files::sync_dir(&self.disk, dir)?;
-            if self.inherited == Inherited::Unsynced {
+            if !self.inherited.has(Synced::Directories) {
                 files::sync_dir(&self.disk, parent)?;
             }
         }
-        self.inherited = self.inherited.max(Inherited::DirectoriesSynced);
+        self.inherited.reach(Synced::Directories);
         if self.layout.split() {
             check_not_mixed(&self.disk, &self.layout)?;
         }
@@ -446,7 +446,7 @@ impl<D: Disk> Store<D> {
     /// the next process reads them, and its own fsync succeeds without them. So the first recovery of a process writes anew
     /// whatever an fsync may have failed to write. An orderly stop proves that there is no such thing.
     fn make_durable(&mut self, walked: &Walked, clean: Option<Zxid>) -> Result<(), StoreError> {
-        let proven = self.inherited == Inherited::Durable || clean == Some(walked.last);
+        let proven = self.inherited.has(Synced::Logs) || clean == Some(walked.last);
         let removed = |log: &FilledLog| log.end == HEADER_LEN as u64;
         for log in walked.files.iter().filter(|log| !removed(log)) {
             let mut file = self.open_log(&log.file)?;
@@ -455,7 +455,7 @@ impl<D: Disk> Store<D> {
             }
             file.sync().map_err(StoreError::sync(&log.file))?;
         }
-        self.inherited = Inherited::Durable;
+        self.inherited.reach(Synced::Logs);
         Ok(())
     }
 

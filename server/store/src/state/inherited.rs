@@ -2,10 +2,22 @@
 
 /// A process takes each step once, in this order.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(crate) enum Inherited {
-    Unsynced,
-    /// The names of the directories themselves were made durable.
-    DirectoriesSynced,
-    /// The ends of the logs were written anew, too.
-    Durable,
+pub(crate) enum Synced {
+    /// The names of the directories themselves.
+    Directories,
+    /// The ends of the logs too, which were written anew.
+    Logs,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Inherited(Option<Synced>);
+
+impl Inherited {
+    pub(crate) fn has(&self, step: Synced) -> bool {
+        self.0 >= Some(step)
+    }
+
+    pub(crate) fn reach(&mut self, step: Synced) {
+        self.0 = self.0.max(Some(step));
+    }
 }

@@ -12,6 +12,6 @@ pub(crate) use beginning::Beginning;
 pub(crate) use end::HistoryEnd;
 pub(crate) use epochs::Epochs;
 pub(crate) use health::Health;
-pub(crate) use inherited::Inherited;
+pub(crate) use inherited::{Inherited, Synced};
 pub(crate) use notes::Notes;
 pub(crate) use snapshots::KnownSnapshots;

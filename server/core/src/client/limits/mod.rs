@@ -15,7 +15,7 @@ pub use connections::{ConnectionRules, ConnectionThrottle, Weights};
 pub use large::LargeRequests;
 use parking_lot::RwLock;
 pub use requests::{RequestRules, RequestThrottle};
-pub(super) use tenants::{Arrival, Guest};
+pub(super) use tenants::Arrival;
 pub use tenants::{Tenant, TenantCounts, TenantLimits, TenantSpec, Tenants};
 
 /// All of them.

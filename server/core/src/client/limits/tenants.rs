@@ -34,18 +34,6 @@ pub(in crate::client) enum Arrival {
     Present,
 }
 
-/// Whether a connection is a guest.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub(in crate::client) enum Guest {
-    No,
-    /// It has used none of the chroots that list it. A limit of sessions applies to it only if they did so at its login.
-    Listed {
-        since_login: bool,
-    },
-    /// It counts for this chroot.
-    At(Arc<str>),
-}
-
 /// `None` means no limit.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub struct TenantLimits {
