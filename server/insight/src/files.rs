@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use zk_jute::Zxid;
 use zk_jute::txn::LoggedTxn;
 use zk_member_api::insight::{At, Changes, ChangesAsked, PastAsked, Reply, Unanswered};
-use zk_store::{Disk, PastFiles, load_snapshot};
+use zk_store::{Disk, PastFiles, load_snapshot, utc};
 
 use crate::changes::{ChangeList, missing};
 use crate::mutants::Mutant;
@@ -40,10 +40,6 @@ struct Search {
     first: Option<(Zxid, i64)>,
     /// A later transaction has been read.
     passed: bool,
-}
-
-fn utc(ms: i64) -> String {
-    jiff::Timestamp::from_millisecond(ms).map_or_else(|_| format!("{ms} ms"), |time| time.to_string())
 }
 
 impl Search {
