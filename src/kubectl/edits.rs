@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use anyhow::{Context as _, bail, ensure};
 use zk_crd::{
-    ACKNOWLEDGE, APPROVE, FENCE, LEAD, MOVE, MemberState, MemberStatus, PAUSE, PROMOTE, Phase, REPLACE,
-    RESTARTED_AT, RESYNC, ZkEnsemble,
+    ACKNOWLEDGE, APPROVE, ConditionType, FENCE, LEAD, MOVE, MemberState, MemberStatus, PAUSE, PROMOTE, Phase,
+    REPLACE, RESTARTED_AT, RESYNC, ZkEnsemble,
 };
 use zk_plan::Timestamp;
 
@@ -191,11 +191,27 @@ pub(super) fn relocate(ensemble: &ZkEnsemble, word: &str, now: Timestamp) -> any
     Ok(Edit { annotation: MOVE, value: Some(format!("{}@{}", member.id, seconds(now))), told })
 }
 
+/// True if a request that `member` leads chooses its data.
+///
+/// # Errors
+/// Its data is in doubt while the others serve. The request would wait in vain.
+pub(super) fn chooses_data(ensemble: &ZkEnsemble, member: &MemberStatus) -> anyhow::Result<bool> {
+    let is_in_doubt = member.state == MemberState::InDoubt;
+    let serves = ensemble.status.as_ref().is_some_and(|status| status.is_true(ConditionType::Available));
+    let (pod, zk, name) = (&member.name, ensemble.plugin(), ensemble.name());
+    ensure!(
+        !(is_in_doubt && serves),
+        "{pod} is in doubt and the others serve, so it cannot lead. If its data is wrong, run `{zk} resync {name} {pod}`. \
+         If it is right, set its ACL or quota again through the others"
+    );
+    Ok(is_in_doubt)
+}
+
 /// Asks for another leader.
 pub(super) fn lead(ensemble: &ZkEnsemble, word: &str, now: Timestamp) -> anyhow::Result<Edit> {
     let member = member(ensemble, word)?;
     ensure!(member.voter, "{} has no vote, so it cannot lead", member.name);
-    let told = match member.state == MemberState::InDoubt {
+    let told = match chooses_data(ensemble, member)? {
         true => format!(
             "unless a majority agrees first, the data of {} replaces that of the members that differ",
             member.name
@@ -261,6 +277,23 @@ mod tests {
     fn a_list_that_cannot_be_read_is_not_overwritten() {
         let odd = ensemble("zkensemble.dev/fence: all", "");
         assert!(fence(&odd, &words("1")).expect_err("refused").to_string().contains("\"all\""));
+    }
+
+    /// Fault: the command warned that the data of the others is lost, and its request then waited until it expired.
+    #[test]
+    fn a_member_in_doubt_cannot_lead_while_the_others_serve() {
+        let ask = |available: &str| {
+            let condition = format!("type: Available, status: '{available}', reason: R, message: ''");
+            let mut zoo = ensemble(
+                "",
+                &format!("conditions: [{{ {condition}, lastTransitionTime: 2026-01-01T00:00:00Z }}]"),
+            );
+            let member = &mut zoo.status.as_mut().expect("a status").members[1];
+            (member.voter, member.state) = (true, MemberState::InDoubt.to_string().into());
+            lead(&zoo, "zoo-1", Timestamp::UNIX_EPOCH)
+        };
+        assert!(ask("False").expect("an edit").told.contains("replaces that of the members that differ"));
+        assert!(ask("True").expect_err("refused").to_string().contains("`kubectl zk resync zoo zoo-1`"));
     }
 
     #[test]

@@ -6,13 +6,13 @@ use std::io::{BufRead as _, Write as _};
 
 use anyhow::{Context as _, bail, ensure};
 use clap::Parser as _;
-use zk_crd::{ConditionType, MemberState, MemberStatus, RECOVER, Reason, ZkEnsemble, ZkEnsembleStatus};
+use zk_crd::{ConditionType, MemberStatus, RECOVER, Reason, ZkEnsemble, ZkEnsembleStatus};
 use zk_plain::Plain;
 use zk_plan::{Timestamp, Zxid};
 
 use super::cli::{Cli, Command, MemberRequest, RecoverArgs, Scope};
 use super::cluster::Cluster;
-use super::edits::{Edit, hint, member, seconds};
+use super::edits::{Edit, chooses_data, hint, member, seconds};
 use super::incident;
 use super::retain::Volumes;
 
@@ -121,7 +121,7 @@ fn confirm(ensemble: &ZkEnsemble, args: &RecoverArgs, volumes: &Volumes) -> anyh
 /// If `lead` chooses the data of a member, lists what differs and asks the user to type the ensemble's name.
 ///
 /// # Errors
-/// The user typed another word.
+/// The user typed another word, or the member cannot lead.
 pub(super) async fn confirm_lead(
     cluster: &Cluster,
     scope: &Scope,
@@ -132,7 +132,7 @@ pub(super) async fn confirm_lead(
     let Some(chosen) = args.member.as_ref().and_then(|word| member(&ensemble, word).ok()) else {
         return Ok(());
     };
-    if chosen.state != MemberState::InDoubt {
+    if !chooses_data(&ensemble, chosen)? {
         return Ok(());
     }
     if scope.output.is_none()
