@@ -37,12 +37,16 @@ def page(tmp_path_factory):
     base = free_port()
     server = servers.server_binary()
     operator = Path(server).with_name("zk-operator")
-    command = [operator, "local", REPO / "examples/with-observers.yaml", "--base-port", base, "--server-binary", server]
+    command = [operator, "local", REPO / "examples/with-observers.yaml", "--base-port", base, "--server-binary", server, "--data-dir", folder / "data"]
     with open(folder / "log", "wb") as log:
         operator = subprocess.Popen(list(map(str, command)), stdout=log, stderr=log, start_new_session=True)
     try:
         url = f"http://127.0.0.1:{base + PAGE}/"
         servers.wait_until(lambda: shown(url), 90, f"a page that says ready; {folder / 'log'}", pause_s=0.5)
+        # The page lists only the elections that the operator has seen.
+        leader = next(sid for sid in (1, 2, 3) if "Mode: leader" in servers.four_letter(base + sid - 1, "srvr"))
+        subprocess.run([server, "resign", "--config", folder / f"data/with-observers-{leader}/zoo.cfg"], check=True)
+        servers.wait_until(lambda: "Last elections" in get(url) and shown(url), 60, "a page with an election", pause_s=0.5)
         yield url
     finally:
         operator.terminate()
@@ -63,7 +67,7 @@ def picture(folder, url, *arguments):
     file = folder / "page.png"
 
     def taken():
-        browser(folder, url, "--window-size=1280,500", f"--screenshot={file}", "--virtual-time-budget=5000", *arguments)
+        browser(folder, url, "--window-size=1280,600", f"--screenshot={file}", "--virtual-time-budget=5000", *arguments)
         content = file.read_bytes()
         assert content.startswith(b"\x89PNG")
         return content if len(content) > BLANK_BYTES else None
