@@ -23,7 +23,7 @@ NOT_OF_THE_SERVER = ("src", "backup", "charts", "crds", "LICENSE")
 SUITES = {
     "server": (*SERVER_ALONE, "tests/client_tls", "tests/drop_in", "tests/load"),
     "operator": ("src", "tests/chart", "tests/k8s_operator", "tests/local", "tests/page", "tests/planner", "tests/resource"),
-    "backup": ("backup", "src/agent", "tests/backup", "tests/k8s_operator/test_backup.py"),
+    "backup": ("backup", "src/agent", "tests/backup", "tests/k8s_operator/test_backup.py", "tests/k8s_operator/test_disaster.py"),
     "chart": ("tests/chart", "tests/k8s_operator/test_alerts.py", "tests/k8s_operator/test_chart.py", "tests/k8s_operator/test_upgrade.py"),
     "packaging": ("tests/drop_in", "tests/release"),
     "project": ("tests/cluster", "tests/docs", "tests/harness", "tests/lints", "tests/tidy"),
