@@ -1,9 +1,10 @@
 """The links of every Markdown file, as GitHub resolves them."""
 
 import os
+import re
 
 import pytest
-from pages import BROWSE, REPO, anchors, is_external, links, resolve
+from pages import BROWSE, REPO, SPAN, anchors, is_external, links, resolve
 
 
 def markdown_files():
@@ -70,9 +71,18 @@ def test_a_page_shows_the_example_that_other_tests_run(page, example):
     assert f"```yaml\n{manifest}```" in (REPO / page).read_text()
 
 
+def written_pages():
+    return [REPO / "README.md", *(page for page in REPO.glob("docs/*.md") if page.name != "settings.md")]
+
+
 def test_the_written_pages_keep_to_their_budgets():
     def words(*pages):
         return sum(len(page.read_text().split()) for page in pages)
 
-    assert words(REPO / "README.md", *(page for page in REPO.glob("docs/*.md") if page.name != "settings.md")) <= 47_600
+    assert words(*written_pages()) <= 47_600
     assert words(REPO / "server/ARCHITECTURE.md") <= 5_000
+
+
+def test_a_cell_of_a_table_has_at_most_two_sentences():
+    rows = [(page.name, line.strip("| ")) for page in written_pages() for line in page.read_text().splitlines() if line.lstrip().startswith("|")]
+    assert [(page, cell) for page, row in rows for cell in re.sub(SPAN, "code", row).split(" | ") if len(re.findall(r"\.\** ", cell)) > 1] == []

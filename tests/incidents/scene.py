@@ -120,11 +120,11 @@ class Scene:
         assert done.stdout == ""
         return done.stderr
 
-    def paste(self, output: str) -> str:
-        """Runs the command that the last line of `output` proposes."""
+    def paste(self, output: str, code: int = 0) -> str:
+        """Runs a command of the manual, or the one that the last line of `output` proposes."""
         program, command, *arguments = shlex.split(output.splitlines()[-1])
         assert program == "zk-server"
-        return self.text(command, *arguments, target=[])
+        return self.text(command, *arguments, target=[], code=code)
 
     def post(self, member: Member, path: str, body: object, authorization: str | None = f"Bearer {TOKEN}") -> tuple[int, Any]:
         """The status and the body of an answer of the admin port."""

@@ -7,6 +7,7 @@ from pathlib import Path
 
 from scene import Scene, flooding
 from zkharness.clients import client
+from zkharness.manual import command
 from zkharness.records import flip, rewrite
 from zkharness.servers import OURS, Ensemble, wait_until
 
@@ -53,10 +54,10 @@ def test_a_person_sees_what_differs_before_and_after_a_decision(stage: Callable[
         "/app/quota": (["data", "existence"], [["server.1"], ["server.2"], ["server.3"]]),
         "/app/quotb": (["existence"], [["server.1", "server.2"], ["server.3"]]),
     }
-    assert "/app/quota" not in scene.text("diff", "/app/config", code=1)
+    assert "/app/quota" not in scene.paste(command("troubleshooting.md", "zk-server diff"), code=1)
     assert "Different: 3 znodes.\nTo see more, raise --limit" in scene.text("diff", "--limit", "2", code=1)
 
-    scene.run("trust")
+    scene.paste(command("data-directory.md", "zk-server trust"))
     scene.ensemble.wait_ready()
     with client(scene.ensemble.hosts) as zk:
         zk.create("/app/later")

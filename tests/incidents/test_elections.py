@@ -11,6 +11,7 @@ import pytest
 from rig import RelayedEnsemble
 from scene import Scene, login, name, session_of
 from zkharness.disks import HANGS, hanging_disk
+from zkharness.manual import command
 from zkharness.servers import Member, server_binary, wait_until
 
 # After a heartbeat that both followers have answered, they replace a silent leader early. Before it, they wait for syncLimit.
@@ -24,7 +25,8 @@ def successor(others: list[Member]) -> Member:
 
 def last_election(zoo: Scene) -> Any:
     last = zoo.json("why", "election")["elections"][-1]
-    assert zoo.text("why", "election", "--limit", "1").splitlines()[-1] == f"  cause: {last['cause']}"
+    election = zoo.paste(command("troubleshooting.md", "election")) if "--config" in zoo.target else zoo.text("why", "election", "--limit", "1")
+    assert election.splitlines()[-1] == f"  cause: {last['cause']}"
     return last
 
 

@@ -10,6 +10,7 @@ from zkharness.certificates import Authority
 from zkharness.charts import CHART, Release
 from zkharness.clients import client
 from zkharness.kubernetes import host_address, kubectl, secret
+from zkharness.manual import command
 from zkharness.resources import ZkEnsemble
 from zkharness.s3 import KEYS, S3
 from zkharness.servers import wait_until
@@ -50,7 +51,7 @@ def test_a_history_in_s3_is_restored_at_three_times(operator, namespace, tmp_pat
         for name, victim in (("a", zoo.follower), ("b", zoo.leader), ("c", zoo.follower)):
             histories = histories + write_for(zoo, HISTORY_S / 3, name, victim())
             points.append((name, zoo.digest()[1], datetime.now(UTC).isoformat(), histories))
-        assert "is verified" in namespace.zk("backup", "zoo")
+        assert "is verified" in namespace.type(command("upgrades.md", "zk backup").replace("NAME", "zoo"))
         assert f"restorable: {first} to " in namespace.zk("status", "zoo")
         assert "zk_ensemble_backup_last_verified_timestamp_seconds{" in operator.get("/metrics")
         print(namespace.zk("status", "zoo"))

@@ -11,7 +11,7 @@ from zkharness.bitnami import NAME, SELECTOR, Bitnami
 from zkharness.certificates import Authority
 from zkharness.clients import client
 from zkharness.kubernetes import secret, user_environment
-from zkharness.manual import block
+from zkharness.manual import block, command
 from zkharness.resources import ZkEnsemble
 from zkharness.servers import REPO, wait_until
 from zkharness.writers import assert_nothing_lost, wait_writes, writing
@@ -59,12 +59,13 @@ def test_bitnami_moves_to_the_operator_and_back_without_a_lost_write(operator, n
         assert "serving, migrating" in operator.get("/") and "Lag behind the old ensemble" in operator.get("/")
     with writing(zoo.address(), 2, "there", timeout=PROMOTION_S) as there, client(zoo.address(), **PATIENT) as holder:
         holder.create("/lock", ephemeral=True)
-        namespace.zk("promote", "zoo")
+        namespace.type(command("migration.md", "zk promote"))
         zoo.wait_message("Progressing", f"scale statefulset {NAME} --replicas=0")
-        print(namespace.zk("status", "zoo"))
+        print(namespace.type(command("migration.md", "zk status")))
         assert [member["role"] for member in zoo.status()["members"]] == ["observer"] * 3
         old.scale(0)
         zoo.wait_rolled_out()
+        namespace.type(command("migration.md", "kubectl wait"))
         wait_writes(there, timeout_s=90)
         assert holder.retry(holder.exists, "/lock").ephemeralOwner == holder.client_id[0]
     assert zoo.status()["configuration"]["voters"] == [81, 82, 83]
@@ -113,12 +114,12 @@ def go_back(namespace, old, zoo):
     old.apply([line.split(";")[0] for line in ours] + old.servers(":observer")).wait_modes(["observer"] * 3)
     with writing(old.address(), 2, "back", timeout=PATIENT["timeout"]) as writers:
         wait_writes(writers, timeout_s=90)
-        namespace.zk("pause", "zoo")
+        namespace.type(command("migration.md", "zk pause"))
         for pod in sorted(set(zoo.pods()) - {zoo.leader()}):
             namespace.kubectl(*block("migration.md", "zk-server fence").replace("POD", pod).split()[1:])
         old.wait_modes(["None"] * 3)
         assert len(set(old.last_zxids())) == 1
-        namespace.kubectl("scale", "statefulset", "zoo", "--replicas=0")
+        namespace.type(command("migration.md", "kubectl scale"))
         old.scale(0).wait_gone()
         old.apply(old.servers()).wait_modes()
         wait_writes(writers, timeout_s=90)

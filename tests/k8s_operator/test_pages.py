@@ -7,7 +7,7 @@ import yaml
 from zkharness import names
 from zkharness.clients import client
 from zkharness.kubernetes import host_address
-from zkharness.manual import block
+from zkharness.manual import block, command
 from zkharness.production import zones_and_fast_disks
 from zkharness.reader import Reader
 from zkharness.resources import ZkEnsemble
@@ -37,6 +37,8 @@ def test_the_checklist_leads_to_an_application_behind_the_proxy(reader, namespac
 def test_the_first_commands_of_each_page_work(reader, namespace):
     zoo = ZkEnsemble(namespace).apply().wait()
     assert "3 of 3 voters synced" in reader.follow("kubernetes.md", "Ensembles on Kubernetes")
+    assert "3 of 3 voters synced" in reader.run(command("kubernetes.md", "zk status").replace("-n prod", f"-n {namespace.name}"))
+    assert re.search(f"{namespace.name} +zoo +True", reader.run(command("upgrades.md", "get zke")))
     assert "/apps/clickhouse" in reader.follow("chroots.md", "One chroot for each application")
     assert "done" in reader.follow("rollouts.md", "Rollouts")
     assert "cause: " in reader.follow("troubleshooting.md", "Troubleshooting")

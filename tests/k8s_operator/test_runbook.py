@@ -21,18 +21,13 @@ from zkharness.charts import CHART, Release
 from zkharness.clients import client
 from zkharness.kubernetes import Namespace, host_address, kubectl, machine, secret
 from zkharness.resources import LONG_MEMORY, ZkEnsemble, merged
-from zkharness.runbook import COMMANDS, PAGE, Runbook
+from zkharness.runbook import COMMANDS, EXCUSED, PAGE, Runbook
 from zkharness.servers import member_facts, wait_until
 from zkharness.volumes import VOLUMES, Volume
 
-NOT_RUN = {
+RUN_ELSEWHERE = {
     'kubectl taint node "$NODE" node.kubernetes.io/out-of-service=nodeshutdown:NoExecute': "test_one_command.py runs it from the page",
     'kubectl zk acknowledge "$ENSEMBLE" -n "$NAMESPACE"': "test_clone.py runs it from the page",
-    """kubectl logs "$POD" -n "$NAMESPACE" | grep 'sequential names'""": "tests/incidents/test_trust.py finds that line",
-    'kubectl top pod -l "app.kubernetes.io/instance=$ENSEMBLE" -n "$NAMESPACE"': "the test cluster has no metrics server",
-    "kubectl top pod -n zk-operator": "the test cluster has no metrics server",
-    'kubectl describe certificate -n "$NAMESPACE"': "this test does not install cert-manager",
-    'kubectl exec "$POD" -n "$NAMESPACE" -- mv /var/lib/zookeeper/data/version-2 /var/lib/zookeeper/data/damaged': "only a server before commit ad0239a needs it",
     'kubectl zk resync "$ENSEMBLE" "$POD" -n "$NAMESPACE"': "test_alerts.py runs it from the page",
     'kubectl zk resync "$ENSEMBLE" "$POD" -n "$NAMESPACE" --direct': "the test without an operator runs it",
 }
@@ -346,7 +341,7 @@ def test_each_command_of_the_runbook_does_what_the_page_says(crd, namespace, tmp
             raise BaseExceptionGroup("procedures of the runbook failed", errors)
     finally:
         release.remove()
-    assert {command for commands in COMMANDS.values() for command in commands} - site.ran == NOT_RUN.keys()
+    assert {command for commands in COMMANDS.values() for command in commands} - site.ran == RUN_ELSEWHERE.keys() | EXCUSED
 
 
 @pytest.mark.timeout(600)

@@ -9,7 +9,9 @@ from zkharness import tools
 from zkharness.charts import CHART, Release
 from zkharness.chroots import READY, expect, node
 from zkharness.clients import client
-from zkharness.kubernetes import secret
+from zkharness.kubernetes import kubectl, secret
+from zkharness.manual import command
+from zkharness.operators import CRD
 from zkharness.places import RELEASES, REPO
 from zkharness.resources import ZkEnsemble
 from zkharness.servers import wait_until
@@ -62,6 +64,31 @@ def test_a_new_operator_changes_one_ensemble_at_a_time_and_none_that_names_its_v
     assert {pod["spec"]["containers"][0]["image"].rpartition(":")[2] for pod in pinned.pods().values()}.isdisjoint({commit})
     assert_nothing_lost(changed[0].address(), [writer.history for writer in writers])
     assert_nothing_lost(pinned.address(), [writer.history for writer in others])
+
+
+@pytest.mark.timeout(600)
+@pytest.mark.parametrize("commit", [RELEASES[0], RELEASES[-1]], indirect=True)
+def test_helm_goes_back_to_the_previous_operator_and_its_server(commit, crd, namespace):
+    installed = Release(namespace)
+    installed.put(tools.released(commit) / "charts/zk-operator", f"--set=watchNamespaces={{{namespace.name}}}", f"--set=image.tag={commit}")
+    zoo = ZkEnsemble(namespace).apply().wait_rolled_out()
+
+    def images():
+        return {pod["spec"]["containers"][0]["image"] for pod in zoo.pods().values()}
+
+    old = images()
+    try:
+        with writing(zoo.address(), 1) as writers:
+            installed.put(CHART, "--reuse-values", "--set=image.tag=")
+            wait_until(lambda: images().isdisjoint(old), 200, "all members run the new server", pause_s=0.5)
+            zoo.wait_rolled_out()
+            installed.type(command("upgrades.md", "helm rollback"))
+            wait_until(lambda: images() == old, 200, "all members run the old server", pause_s=0.5)
+            zoo.wait_rolled_out()
+        assert_nothing_lost(zoo.address(), [writer.history for writer in writers])
+    finally:
+        # The other tests of this cluster need the present definitions.
+        kubectl("apply", "--server-side", "--force-conflicts", "-f", CRD)
 
 
 @pytest.mark.parametrize("commit", ["fc38864"], indirect=True)

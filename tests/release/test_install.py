@@ -73,7 +73,8 @@ def test_deploy_through_a_registry_keeps_values_and_ensemble_when_it_runs_again(
 
 def test_deploy_builds_in_a_container(registry, in_container, monkeypatch):
     monkeypatch.setenv("PATH", str(Path(tool("helm")).parent), prepend=":")
-    assert re.search(r"^zoo +True +3 ", make("deploy", f"REGISTRY={registry}", "PLAIN_HTTP=1", **in_container), re.M)
+    arguments = block("getting-started.md", "REGISTRY=").replace("registry.example.com/team", registry).split()[1:]
+    assert re.search(r"^zoo +True +3 ", make(*arguments, "PLAIN_HTTP=1", **in_container), re.M)
     assert images() == {f"{registry}/zk-operator", f"{registry}/zk-server"}
 
 

@@ -23,6 +23,12 @@ class Release:
         done = subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT_S + 10)
         assert done.returncode == 0, f"helm {verb}: {done.stdout}{done.stderr}"
 
+    def type(self, line):
+        """Runs a helm command of the manual for this release."""
+        program, verb, release, *arguments = line.replace("--namespace zk-operator", "").split()
+        assert (program, release) == ("helm", "zk-operator")
+        self.helm(verb, *arguments)
+
     def put(self, chart, *options):
         """Installs it, or upgrades what there is, and waits until it is ready."""
         self.helm("upgrade", chart, "--install", "--take-ownership", "--force-conflicts", "--wait", f"--timeout={TIMEOUT_S}s", *self.values, *options)

@@ -8,6 +8,7 @@ import functools
 import json
 import os
 import re
+import shlex
 import subprocess
 import tempfile
 import uuid
@@ -112,6 +113,12 @@ class Namespace:
         done = subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=timeout_s, env=os.environ | user_environment())
         assert done.returncode == code, f"{' '.join(command)}: exit code {done.returncode}\n{done.stdout}{done.stderr}"
         return done.stdout + done.stderr
+
+    def type(self, line):
+        """Runs a kubectl command of the manual here; returns what it printed."""
+        program, *words = shlex.split(line)
+        assert program == "kubectl"
+        return self.zk(*words[1:]) if words[0] == "zk" else self.kubectl(*words)
 
     def apply(self, *objects):
         """Applies objects, given as dictionaries."""

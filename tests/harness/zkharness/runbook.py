@@ -14,6 +14,8 @@ COMMANDS = {
     heading: [line.strip() for block in section for line in block.text.splitlines()]
     for heading, section in groupby(blocks("runbook.md"), lambda block: block.heading)
 }
+# A comment on the page says why no test runs these.
+EXCUSED = {line.strip() for block in blocks("runbook.md") if block.is_excused for line in block.text.splitlines()}
 TIMEOUT_S = 120
 
 
