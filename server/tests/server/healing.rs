@@ -38,12 +38,15 @@ fn zero_at(member: &Member, path: &str) {
     fs::write(log, bytes).expect("damage");
 }
 
-fn check_healed(ensemble: &Ensemble, names: &[&str], quarantines: [usize; 3]) {
+/// Only the damaged members repair themselves, and they keep their damaged files.
+/// A refill and a resync race: a refill wins if another member sends the transactions before it votes.
+fn check_healed(ensemble: &Ensemble, names: &[&str], repairs: [usize; 3]) {
     eventually("all members serve", || ensemble.members.iter().all(is_synced));
-    for (member, quarantines) in ensemble.members.iter().zip(quarantines) {
+    for (member, repairs) in ensemble.members.iter().zip(repairs) {
         let children = member.client().children("/").expect("children");
         assert_eq!(children.len(), 1 + names.len() * WRITES, "{}", member.log());
-        assert_eq!(entries(&member.data(), "quarantine-").len(), quarantines, "{}", member.log());
+        let [refills, resyncs] = ["damaged-", "quarantine-"].map(|kind| entries(&member.data(), kind).len());
+        assert_eq!(refills.max(resyncs), repairs, "{}", member.log());
     }
 }
 
@@ -132,15 +135,15 @@ fn one_intact_member_heals_two() {
     });
     // The intact member goes last, so it has each write that the others have.
     let intact = ensemble.leader();
-    let mut quarantines = [0; 3];
+    let mut repairs = [0; 3];
     for (damaged, path) in ensemble.others(intact).into_iter().zip(["/a10", "/a20"]) {
         ensemble.members[damaged].kill();
         zero_at(&ensemble.members[damaged], path);
-        quarantines[damaged] = 1;
+        repairs[damaged] = 1;
     }
     ensemble.members[intact].kill();
     ensemble.start();
-    check_healed(&ensemble, &["a"], quarantines);
+    check_healed(&ensemble, &["a"], repairs);
 }
 
 /// Fault: files that were all newer than the record counted as a restored backup, so the members forgot their claims and stayed down.
