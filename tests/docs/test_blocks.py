@@ -14,10 +14,13 @@ OUTPUT = ("", "console", "text")
 
 
 @cache
+def all_calls() -> list[ast.Call]:
+    return [node for file in REPO.glob("tests/**/*.py") for node in ast.walk(ast.parse(file.read_text())) if isinstance(node, ast.Call)]
+
+
 def calls(*functions: str) -> list[tuple[str, str]]:
     """The page and the text of each call of these functions in the tests."""
-    nodes = (node for file in REPO.glob("tests/**/*.py") for node in ast.walk(ast.parse(file.read_text())))
-    named = (node for node in nodes if isinstance(node, ast.Call) and ast.unparse(node.func).rpartition(".")[2] in functions)
+    named = (node for node in all_calls() if ast.unparse(node.func).rpartition(".")[2] in functions)
     texts = ([one.value for one in node.args if isinstance(one, ast.Constant) and isinstance(one.value, str)] for node in named)
     return [(found[0], found[1]) for found in texts if len(found) == 2 and found[0].endswith(".md")]
 
