@@ -7,6 +7,7 @@ import sys
 import threading
 import time
 from collections.abc import Callable, Iterator
+from pathlib import Path
 
 import pytest
 from kazoo.exceptions import KazooException
@@ -15,7 +16,7 @@ from scene import Scene, login, name, session_of
 from zkharness import wire
 from zkharness.clients import client
 from zkharness.manual import command
-from zkharness.servers import Member, wait_until
+from zkharness.servers import OURS, Ensemble, Member, wait_until
 
 WORKER = """
 import sys
@@ -70,6 +71,19 @@ def test_a_closed_session_and_an_unknown_one(zoo: Scene) -> None:
     assert "cause: the client closed its session" in zoo.text("why", "session", session)
     assert "no member knows session 0x77" in zoo.error("why", "session", "0x77")
     assert "is no session id" in zoo.error("why", "session", "zoo-0")
+
+
+def test_a_wrong_password_is_the_cause_although_the_client_returns_without_it(stage: Callable[..., Scene], tmp_path: Path) -> None:
+    """Fault: the cause was the missing login of the second connection, and said that the client had reached no member."""
+    zoo = stage(Ensemble(tmp_path, [OURS] * 3, {"enforce.auth.enabled": "true", "enforce.auth.schemes": "chroot"}))
+    first = wire.Connection(zoo.members[0].port, timeout_ms=20_000)
+    first.call("auth", wire.auth("digest", b"app:wrong"), wire.XID_AUTH)
+    assert first.call("exists", wire.path_watch("/")).error != 0
+    second = wire.Connection(zoo.members[1].port, timeout_ms=20_000, session=first.session, password=first.password)
+    assert second.call("exists", wire.path_watch("/")).error != 0
+    session = hex(first.session)
+    wait_until(lambda: zoo.text("why", "session", session).count("connection ended") == 2, 10, "both connections have ended")
+    assert zoo.json("why", "session", session)["cause"].startswith('server.1 refused the client: the password of user "app" has expired')
 
 
 @pytest.mark.full

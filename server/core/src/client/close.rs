@@ -30,7 +30,7 @@ pub enum CloseReason {
     WrongPassword(SessionId),
     #[error("authentication failed for scheme {0:?}")]
     AuthFailed(String),
-    #[error("a request without one of the identities that enforce.auth.schemes asks for")]
+    #[error("the ensemble requires a login (enforce.auth.schemes), and a request came without one")]
     AuthRequired,
     #[error(
         "the password of user {0:?} has expired or is that of no chroot: give the application its present password"

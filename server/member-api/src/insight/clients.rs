@@ -98,6 +98,8 @@ pub enum EndKind {
     ByServer,
     /// The member had no leader that a quorum confirmed.
     NoLeader,
+    /// The client had no login, or a wrong one.
+    LoginRefused,
     #[serde(other)]
     Other,
 }
