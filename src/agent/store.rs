@@ -166,7 +166,10 @@ impl Access {
             match value.is_empty() {
                 true => Err((
                     field,
-                    format!("there is no Secret {} with a value for {}: create it", secret.name, secret.key),
+                    format!(
+                        "there is no Secret {} with a value for {}: create it or correct the names",
+                        secret.name, secret.key
+                    ),
                 )),
                 false => Ok((field, value)),
             }

@@ -47,7 +47,7 @@ pub(super) async fn wait(
         if let Some(failure) = health.filter(|health| health.holds() == Some(false) && health.message != told)
         {
             told.clone_from(&failure.message);
-            eprintln!("{}", Plain(&told));
+            eprintln!("{}\nthe request stays, and this command waits up to {left} s", Plain(&told));
         }
         if left == 0 {
             let lacking =

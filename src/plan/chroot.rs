@@ -58,7 +58,7 @@ pub fn allowing(node: &ZkNode, ensemble: Option<ZkEnsemble>) -> Result<ZkEnsembl
     let (own, theirs) = (node.metadata.namespace.as_deref().unwrap_or_default(), node.ensemble_namespace());
     if own == theirs {
         return ensemble
-            .ok_or_else(|| format!("spec.ensemble: this namespace has no ZkEnsemble {name}: create it"));
+            .ok_or_else(|| format!("spec.ensemble: this namespace has no ZkEnsemble {name}: create it, or delete this ZkNode and apply it with the right name"));
     }
     ensemble.filter(|ensemble| is_allowed(node, ensemble)).ok_or_else(|| {
         format!(

@@ -38,7 +38,7 @@ def reads(zk, path):
 @pytest.mark.oldest
 def test_an_application_gets_a_chroot_that_outlives_the_resource(chart, namespace):
     namespace.kubectl("apply", "-f", EXAMPLE)
-    expect(namespace, "spec.ensemble: this namespace has no ZkEnsemble zoo")
+    expect(namespace, "spec.ensemble: this namespace has no ZkEnsemble zoo: create it, or delete this ZkNode")
     zoo = ZkEnsemble(namespace, config={"enforceQuota": "true"}).apply().wait_rolled_out()
     expect(namespace, READY, quota={"countHardLimit": 2})
     assert namespace.get("configmap", "clickhouse-zookeeper")["data"]["ZOOKEEPER"] == f"zoo.{namespace.name}.svc.cluster.local:2181{PATH}"

@@ -262,7 +262,8 @@ impl Connection<'_> {
             Some(end @ End::NoMember) => {
                 let failures: Vec<_> =
                     self.failures.iter().map(|(name, why)| format!("{name}: {why}")).collect();
-                report(remote, &format!("{end} (session {session}; {})", failures.join("; ")));
+                let advice = "if the members serve, check --members, and that firewalls and spec.networkPolicy.clients admit the proxy";
+                report(remote, &format!("{end} (session {session}; {}): {advice}", failures.join("; ")));
             }
             Some(end @ End::NoHandshake) => report(remote, &end.to_string()),
             Some(reason) => {

@@ -95,7 +95,9 @@ pub fn secrets_of(ensemble: &ZkEnsemble) -> BTreeSet<&str> {
 
 /// The message about a missing Secret.
 pub(crate) fn missing(secret: &str) -> String {
-    format!("there is no Secret {secret}: create it, because members that need it cannot start")
+    format!(
+        "there is no Secret {secret}: create it or correct its name, because members that need it cannot start"
+    )
 }
 
 /// The settings for all of these Secrets. `directory` returns the directory with the files of a Secret.
