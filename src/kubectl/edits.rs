@@ -191,16 +191,19 @@ pub(super) fn relocate(ensemble: &ZkEnsemble, word: &str, now: Timestamp) -> any
     Ok(Edit { annotation: MOVE, value: Some(format!("{}@{}", member.id, seconds(now))), told })
 }
 
+pub(super) fn serves(ensemble: &ZkEnsemble) -> bool {
+    ensemble.status.as_ref().is_some_and(|status| status.is_true(ConditionType::Available))
+}
+
 /// True if a request that `member` leads chooses its data.
 ///
 /// # Errors
 /// Its data is in doubt while the others serve. The request would wait in vain.
 pub(super) fn chooses_data(ensemble: &ZkEnsemble, member: &MemberStatus) -> anyhow::Result<bool> {
     let is_in_doubt = member.state == MemberState::InDoubt;
-    let serves = ensemble.status.as_ref().is_some_and(|status| status.is_true(ConditionType::Available));
     let (pod, zk, name) = (&member.name, ensemble.plugin(), ensemble.name());
     ensure!(
-        !(is_in_doubt && serves),
+        !(is_in_doubt && serves(ensemble)),
         "{pod} is in doubt and the others serve, so it cannot lead. If its data is wrong, run `{zk} resync {name} {pod}`. \
          If it is right, set its ACL or quota again through the others"
     );

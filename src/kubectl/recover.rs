@@ -6,21 +6,20 @@ use std::io::{BufRead as _, Write as _};
 
 use anyhow::{Context as _, bail, ensure};
 use clap::Parser as _;
-use zk_crd::{ConditionType, MemberStatus, RECOVER, Reason, ZkEnsemble, ZkEnsembleStatus};
+use zk_crd::{MemberStatus, RECOVER, Reason, ZkEnsemble, ZkEnsembleStatus};
 use zk_plain::Plain;
 use zk_plan::{Timestamp, Zxid};
 
 use super::cli::{Cli, Command, MemberRequest, RecoverArgs, Scope};
 use super::cluster::Cluster;
-use super::edits::{Edit, chooses_data, hint, member, seconds};
+use super::edits::{Edit, chooses_data, hint, member, seconds, serves};
 use super::incident;
 use super::retain::Volumes;
 
 /// The explanation that the user has to confirm.
 fn warning(ensemble: &ZkEnsemble, survivor: &str) -> anyhow::Result<String> {
     let survivor = member(ensemble, survivor)?;
-    let serves = ensemble.status.as_ref().is_some_and(|status| status.is_true(ConditionType::Available));
-    ensure!(!serves, "{} has a quorum and serves: there is nothing to recover", ensemble.name());
+    ensure!(!serves(ensemble), "{} has a quorum and serves: there is nothing to recover", ensemble.name());
     let name = Plain(&survivor.name);
     let mut text = format!("{} goes on from the data of {name}.\n\n", ensemble.name());
     let status = ensemble.status.clone().unwrap_or_default();

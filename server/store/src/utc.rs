@@ -22,5 +22,6 @@ mod tests {
             assert_eq!(utc(ms), text, "{ms}");
         }
         assert_eq!(utc(i64::MAX), "9223372036854775807 ms");
+        assert_eq!(utc(i64::MIN), "-9223372036854775808 ms");
     }
 }
