@@ -66,7 +66,7 @@ spec:
     schedule: "0 3 * * *"
     retentionPolicy: 30d
   metrics:
-    # Remove this if the chart has metrics.podMonitor.enabled, which scrapes the members of all ensembles.
+    # This needs the Prometheus Operator. Remove it if the chart has metrics.podMonitor.enabled, which scrapes the members of all ensembles.
     podMonitor: true
   config:
     # No ACL applies to this user, so it can repair any ACL.

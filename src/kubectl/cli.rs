@@ -199,6 +199,7 @@ pub(super) enum Command {
     Move(MemberRequest),
     /// Make a voter the leader, once.
     ///
+    /// If there is a leader, it hands over, and no write is lost.
     /// If there is no leader because the members differ and no majority agrees, the data of this voter replaces that of the others.
     /// The command then lists what differs, and asks before it goes on.
     Lead {

@@ -24,7 +24,7 @@ use super::unwatched::UnwatchedObjects;
 use super::{Cluster, Error, templates};
 use crate::retries::Retries;
 
-/// Until the next pass while writes wait for a promotion.
+/// Until the next pass while writes wait for a promotion, or after an agent has ended a request.
 const AT_ONCE: Duration = Duration::from_millis(100);
 /// Writes count as waiting for this long after a member last served. Later, the promotion waits for the user.
 const PROMOTION_SECONDS: i64 = 60;
@@ -247,7 +247,7 @@ fn pause(ensemble: &ZkEnsemble, plan: &Plan, waits: bool, now: Timestamp) -> Dur
         status.is_true(ConditionType::Ready) && !status.is_true(ConditionType::Degraded) && !backup_starts;
     let begins = status.rollout.phase == Phase::Bootstrapping;
     match (waits || !plan.steps.is_empty(), well) {
-        _ if takes_over(ensemble, status, now) => AT_ONCE,
+        _ if takes_over(ensemble, status, now) || has_new_answer(ensemble, status) => AT_ONCE,
         _ if status.migration.is_some() && ensemble.wants_promotion() => SOON / 2,
         // No watch shows the progress of a restore or a migration.
         _ if begins && ensemble.spec.bootstrap.is_some() => CHANGING,
@@ -256,6 +256,14 @@ fn pause(ensemble: &ZkEnsemble, plan: &Plan, waits: bool, now: Timestamp) -> Dur
         (false, true) => STEADY,
         (false, false) => CHANGING,
     }
+}
+
+/// Whether the backup agent has ended a request. Its report comes after the plan, so only the next plan shows that.
+fn has_new_answer(ensemble: &ZkEnsemble, status: &ZkEnsembleStatus) -> bool {
+    let before = ensemble.status.as_ref().and_then(|before| before.backup.as_ref());
+    before
+        .zip(status.backup.as_ref())
+        .is_some_and(|(before, now)| (&before.request, &before.drill) != (&now.request, &now.drill))
 }
 
 /// Whether writes wait for the promotion.
@@ -409,6 +417,20 @@ mod tests {
             seen.observed.members.insert(MemberId(1), member);
             assert_eq!(blueprint(&zoo, &plan, &seen).has_unready_voter, server_ready);
         }
+    }
+
+    /// Fault: after `kubectl zk drill` had ended, the status said for 10 s that the request waits.
+    #[tokio::test]
+    async fn one_pass_follows_at_once_when_the_agent_has_ended_a_request() {
+        let (api, now) = (FakeApi::start(), Timestamp::now());
+        let mut zoo = api.ensemble("zoo", "");
+        let (_, mut plan) = api.cluster.look(&zoo, &mut Memory::default(), true, now).await.expect("a plan");
+        plan.status.backup.get_or_insert_default();
+        zoo.status = Some(plan.status.clone());
+        plan.status.backup.get_or_insert_default().drill = Some("first".to_owned());
+        assert_eq!(pause(&zoo, &plan, false, now), AT_ONCE);
+        zoo.status = Some(plan.status.clone());
+        assert_ne!(pause(&zoo, &plan, false, now), AT_ONCE);
     }
 
     /// Fault: after slow requests, a pass carried out its steps on facts that were up to two minutes old.
