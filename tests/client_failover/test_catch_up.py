@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 from zkharness import largest, wire
 from zkharness.clients import assert_no_digest_mismatch, client
-from zkharness.servers import OURS, server_binary
+from zkharness.servers import OURS, server_binary, wait_until
 
 PATIENT = {"tickTime": 2000, "initLimit": 30, "syncLimit": 15}
 
@@ -90,7 +90,10 @@ def test_a_member_joins_although_writes_outrun_the_parts_of_its_diff(make_ensemb
         joined = pool.submit(member.start, 90)
         while not joined.done():
             zk.set("/value", bytes(900_000))
-        assert joined.result().mode() == "follower"
+        joined.result()
+        # It has served under the writes. If it stays slower than they are, the leader drops it to save memory, and it joins again.
+        last = f"Zxid: {zk.set('/value', b'').mzxid:#x}\nMode: follower"
+        wait_until(lambda: last in (member.word("srvr") or ""), 30, "the member has the last write")
 
 
 @pytest.mark.full
