@@ -152,7 +152,7 @@ def test_a_cut_outlives_the_other_server_and_is_discarded_by_its_name(hosts, way
     others = [member for member in hosts.members if member is not leader]
     with client(leader.address) as zk:
         for member in others:
-            member.process.send_signal(signal.SIGSTOP)
+            member.signal(signal.SIGSTOP)
         zk.create_async("/only-here")
         wait_until(lambda: any(b"/only-here" in log.read_bytes() for log in leader.log_folder.glob("log.*")), 30, "the leader logs it")
         hosts.kill()

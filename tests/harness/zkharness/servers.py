@@ -215,6 +215,9 @@ class Member:
 
     def signal(self, number):
         os.kill(self.process.pid, number)
+        if number == signal.SIGSTOP:
+            # All threads go on until one of them has taken the signal.
+            wait_until(lambda: "State:\tT" in Path(f"/proc/{self.pid}/status").read_text(), STOP_TIMEOUT_S, f"{self} is frozen", pause_s=0.001)
 
     def kill(self):
         """kill -9, and wait until it is gone."""
