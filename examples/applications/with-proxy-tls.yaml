@@ -35,7 +35,8 @@ spec:
           command:
             - zk-server
             - proxy
-            - --members=production-headless.$(NAMESPACE).svc.cluster.local:2281
+            # After a fast rollout, DNS can have only old addresses of the members for 30 s. The address of the second Service stays.
+            - --members=production-headless.$(NAMESPACE).svc.cluster.local:2281,production.$(NAMESPACE).svc:2281
             - -Dzookeeper.client.secure=true
             - -Dzookeeper.ssl.trustStore.location=/etc/authority/ca.crt
           volumeMounts:

@@ -17,7 +17,8 @@ spec:
           # Use the image of your members. A change of it restarts the application.
           image: ghcr.io/zkensemble/zk-server:0.3.0
           # This name has the address of each member, so the proxy gets past a lost node.
-          command: [zk-server, proxy, "--members=zoo-headless:2181"]
+          # After a fast rollout, DNS can have only old addresses of the members for 30 s. The address of the second Service stays.
+          command: [zk-server, proxy, "--members=zoo-headless:2181,zoo:2181"]
           resources:
             requests: {cpu: 10m, memory: 20Mi}
             limits: {memory: 48Mi}
