@@ -16,7 +16,7 @@ spec:
           restartPolicy: Always
           # Use the image of your members. A change of it restarts the application.
           image: ghcr.io/zkensemble/zk-server:0.3.0
-          # This name has the address of each member, so the proxy gets past a lost node.
+          # The first name has the address of each member, so the proxy gets past a lost node.
           # After a fast rollout, DNS can have only old addresses of the members for 30 s. The address of the second Service stays.
           command: [zk-server, proxy, "--members=zoo-headless:2181,zoo:2181"]
           resources:

@@ -200,16 +200,21 @@ impl<'a> Story<'a> {
     }
 
     fn likely_cause(&self) -> String {
-        let Some(last) = self.last() else { return self.cause_without_connection() };
-        // A refused client may come back without its login, so only the first refusal names the mistake.
+        self.refused_login().unwrap_or_else(|| self.cause_by_last_connection())
+    }
+
+    /// A refused client may come back without its login, so only the first of the final refusals names the mistake.
+    fn refused_login(&self) -> Option<String> {
         let accepted = self.visits.iter().rev().filter(|visit| visit.connection.accepted);
         let refusals = accepted.map_while(|visit| {
             let end = visit.connection.end.as_ref().filter(|end| end.kind == EndKind::LoginRefused)?;
             Some(format!("{} refused the client: {}", self.survey.name(visit.member), end.reason))
         });
-        if let Some(first) = refusals.last() {
-            return first;
-        }
+        refusals.last()
+    }
+
+    fn cause_by_last_connection(&self) -> String {
+        let Some(last) = self.last() else { return self.cause_without_connection() };
         let member = self.survey.name(last.member);
         let Some((end, ended_ms)) = last.connection.end.as_ref().zip(last.ended_ms) else {
             return match self.expiry {
