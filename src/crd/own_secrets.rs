@@ -18,11 +18,8 @@ const REFERENCES: [&str; 5] =
     ["imagePullSecrets", "nodePublishSecretRef", "secret", "secretKeyRef", "secretRef"];
 /// Fields in these references that contain the name of the Secret.
 const NAMES: [&str; 2] = ["name", "secretName"];
-/// The maximum length of a list with such references, unless it has its own limit. The API server refuses rules whose
-/// cost has no limit.
-const MAX_ITEMS: u32 = 256;
 
-/// The rule for the name of a Secret.
+/// The rule for the name of a Secret. Its cost must stay constant, or the API server refuses it in a list without a limit.
 pub(super) fn rule() -> Value {
     json!({ "rule": format!("!self.endsWith('{ACTS_SUFFIX}')"), "message": OWN_SECRET_MESSAGE })
 }
@@ -40,26 +37,19 @@ pub(super) fn guard(schema: &mut Schema) {
     *schema = Schema::try_from(value).unwrap_or_default();
 }
 
-/// Adds the rule below `field`. Returns whether there is a reference.
-fn guard_field(field: &str, schema: &mut Value) -> bool {
+/// Adds the rule below `field`.
+fn guard_field(field: &str, schema: &mut Value) {
     if let Some(items) = schema.get_mut("items") {
-        let found = guard_field(field, items);
-        if found && schema.get("maxItems").is_none() {
-            schema["maxItems"] = MAX_ITEMS.into();
-        }
-        return found;
+        return guard_field(field, items);
     }
-    let Some(Value::Object(properties)) = schema.get_mut("properties") else { return false };
-    let mut found = false;
+    let Some(Value::Object(properties)) = schema.get_mut("properties") else { return };
     for (name, property) in properties {
         if REFERENCES.contains(&field) && NAMES.contains(&name.as_str()) {
             property["x-kubernetes-validations"] = json!([rule()]);
-            found = true;
         } else {
-            found |= guard_field(name, property);
+            guard_field(name, property);
         }
     }
-    found
 }
 
 /// Checks the same rule offline, for everything in `template`.

@@ -7,6 +7,7 @@ from http.client import HTTPConnection
 import pytest
 from kazoo.security import make_digest_acl
 from zkharness.clients import client
+from zkharness.kubernetes import Namespace
 from zkharness.resources import ZkEnsemble
 
 
@@ -44,6 +45,22 @@ def test_the_api_server_refuses_a_sidecar_that_would_read_the_operators_token(na
     secret = {"name": "token", "secret": {"secretName": "zoo-acts"}}
     with pytest.raises(AssertionError, match="the operator's tokens"):
         ZkEnsemble(namespace, podTemplate={"volumes": [secret]}).apply()
+
+
+@pytest.mark.oldest
+def test_the_api_server_takes_long_lists_and_checks_their_last_items(crd: object, namespace: Namespace) -> None:
+    """Fault: the definition refused more than 256 items, which commit 8d58c3f took."""
+
+    def template(last: str) -> dict[str, object]:
+        references = [{"name": name} for name in (*(f"secret-{number}" for number in range(300)), last)]
+        variables = [{"name": f"V{number}", "valueFrom": {"secretKeyRef": one | {"key": "k"}}} for number, one in enumerate(references)]
+        sidecar = {"name": "helper", "image": "helper", "env": variables, "envFrom": [{"secretRef": one} for one in references]}
+        return {"imagePullSecrets": references, "sidecars": [sidecar]}
+
+    ZkEnsemble(namespace, podTemplate=template("other")).apply()
+    with pytest.raises(AssertionError, match="the operator's tokens") as refusal:
+        ZkEnsemble(namespace, podTemplate=template("zoo-acts")).apply()
+    assert all(f"{field}[300]" in str(refusal.value) for field in ("imagePullSecrets", "env", "envFrom"))
 
 
 def test_the_security_context_of_the_server_is_merged_field_by_field(operator, namespace):

@@ -10,8 +10,8 @@ import yaml
 from zkharness.places import RELEASES, REPO
 
 Schema = dict[str, Any]
-# Quantities got the pattern of Kubernetes, and sizes two more units. Three lists got a limit of 256 items, which their rules in CEL need.
-CHANGED_IN_FC38864 = re.compile(r"\.(divisor|(limits|requests)\[]|sizeLimit|size|max|step): pattern|\.(imagePullSecrets|sidecars\[]\.env(From)?): maxItems")
+# Quantities got the pattern of Kubernetes, and sizes two more units.
+CHANGED_IN_FC38864 = re.compile(r"\.(divisor|(limits|requests)\[]|sizeLimit|size|max|step): pattern")
 
 
 def schema_of(definition: str) -> Schema:

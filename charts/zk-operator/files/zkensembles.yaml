@@ -2415,7 +2415,6 @@ spec:
                       required:
                       - name
                       type: object
-                    maxItems: 256
                     type: array
                   initContainers:
                     description: "Containers that end before the server starts, or run beside it with `restartPolicy: Always`."
@@ -2492,7 +2491,6 @@ spec:
                             required:
                             - name
                             type: object
-                          maxItems: 256
                           type: array
                         envFrom:
                           items:
@@ -2521,7 +2519,6 @@ spec:
                                 - name
                                 type: object
                             type: object
-                          maxItems: 256
                           type: array
                         image:
                           type: string
@@ -3239,7 +3236,6 @@ spec:
                             required:
                             - name
                             type: object
-                          maxItems: 256
                           type: array
                         envFrom:
                           items:
@@ -3268,7 +3264,6 @@ spec:
                                 - name
                                 type: object
                             type: object
-                          maxItems: 256
                           type: array
                         image:
                           type: string
@@ -4127,7 +4122,6 @@ spec:
                                     - path
                                     type: object
                                 type: object
-                              maxItems: 256
                               type: array
                           type: object
                         secret:
