@@ -149,7 +149,7 @@ fn one_intact_member_heals_two() {
 /// Fault: files that were all newer than the record counted as a restored backup, so the members forgot their claims and stayed down.
 #[test]
 fn emptied_files_are_no_restored_backup() {
-    heals_after_all_files_are_cut_to(0);
+    assert_eq!(heals_after_all_files_are_cut_to(0), 2, "no refill repairs a snapshot, so both resync");
 }
 
 /// Fault: the first snapshot is shorter than that, so the two members started, and elected a leader without the writes.
@@ -158,7 +158,8 @@ fn cut_files_are_no_restored_backup() {
     heals_after_all_files_are_cut_to(1000);
 }
 
-fn heals_after_all_files_are_cut_to(len: usize) {
+/// Returns the number of resyncs.
+fn heals_after_all_files_are_cut_to(len: usize) -> usize {
     let dir = tempfile::tempdir().expect("directory");
     let mut ensemble = started(dir.path());
     // A record that is as old as its directory counts as a part of the same copy.
@@ -187,6 +188,7 @@ fn heals_after_all_files_are_cut_to(len: usize) {
         );
         assert!(!member.log().contains("were replaced or copied"), "{}", member.log());
     }
+    ensemble.members.iter().map(|member| entries(&member.data(), "quarantine-").len()).sum()
 }
 
 /// A backup tool may copy the record after the log has gone on.
