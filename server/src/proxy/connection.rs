@@ -262,7 +262,7 @@ impl Connection<'_> {
             Some(end @ End::NoMember) => {
                 let failures: Vec<_> =
                     self.failures.iter().map(|(name, why)| format!("{name}: {why}")).collect();
-                let advice = "if the members serve, check --members, and that firewalls and spec.networkPolicy.clients admit the proxy";
+                let advice = "if the members serve, check --members, and that the firewalls admit the proxy (on Kubernetes, spec.networkPolicy.clients)";
                 report(remote, &format!("{end} (session {session}; {}): {advice}", failures.join("; ")));
             }
             Some(end @ End::NoHandshake) => report(remote, &end.to_string()),
