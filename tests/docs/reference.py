@@ -8,15 +8,13 @@ from itertools import takewhile
 from typing import Any
 
 import yaml  # type: ignore[import-untyped]
-from pages import REPO, slug
+from pages import REPO, sentences, slug
 
 Schema = dict[str, Any]
 Row = tuple[str, ...]
 
 FOLDER = REPO / "docs/reference"
 CHART = REPO / "charts/zk-operator"
-# Characters of a description in a table.
-CELL_MAX = 800
 # Fields that have a type of Kubernetes, by the end of their path. The documentation of Kubernetes describes their fields.
 EMBEDDED = {
     ".affinity": "Affinity",
@@ -43,6 +41,18 @@ def table(head: Row, rows: Iterable[Row]) -> str:
     return "\n".join([lines[0], "|---" * len(head) + "|", *lines[1:]])
 
 
+def described(head: Row, rows: Iterable[Row]) -> str:
+    """A table with a description in its last column. A description of more than two sentences goes on below the table."""
+    short, notes = [], []
+    for *cells, description in rows:
+        first, *rest = sentences(description)
+        if len(rest) > 1:
+            description = f"{first} More follows below the table."
+            notes.append(f"{cells[0]}: {' '.join(rest)}")
+        short.append((*cells, description))
+    return "\n\n".join([table(head, short), *notes])
+
+
 def code(value: Any) -> str:
     return f"`{value if isinstance(value, str) and value else json.dumps(value)}`"
 
@@ -52,11 +62,10 @@ def page(title: str, source: str, *parts: str) -> str:
 
 
 def bounds(field: Schema) -> str:
-    """What the description of a field leaves to its schema."""
+    """The values that the schema allows, to follow the type."""
     if values := field.get("items", field).get("enum"):
-        return f"One of {', '.join(code(value) for value in values if value is not None)}."
-    words = [f"{word} {field[key]:.0f}" for key, word in (("minimum", "at least"), ("maximum", "at most")) if key in field]
-    return f"{', '.join(words).capitalize()}." if words else ""
+        return f": {', '.join(code(value) for value in values if value is not None)}"
+    return "".join(f" {word} {field[key]:.0f}" for key, word in (("minimum", "from"), ("maximum", "up to")) if key in field)
 
 
 def default_of(field: Schema) -> str:
@@ -67,7 +76,7 @@ def default_of(field: Schema) -> str:
 
 def sections(path: str, schema: Schema, seen: dict[str, str]) -> Iterator[str]:
     """The table of an object, and those of the objects in it. `seen` has the path of each table, so that none appears twice."""
-    rows, notes, below = [], [], []
+    rows, below = [], []
     for name, field in schema["properties"].items():
         inner, here = field.get("items", field), f"{path}.{name}"
         kind = next((kind for end, kind in EMBEDDED.items() if here.endswith(end)), None)
@@ -75,17 +84,13 @@ def sections(path: str, schema: Schema, seen: dict[str, str]) -> Iterator[str]:
             first = seen.setdefault(json.dumps([inner["properties"], inner.get("required")]), here)
             kind = f"[object](#{slug(first)})"
             below += list(sections(here, inner, seen)) if first == here else []
-        kind = ("list of " if "items" in field else "") + (kind or ("map" if "additionalProperties" in inner else inner.get("type", "integer or string")))
+        kind = ("list of " if "items" in field else "") + (kind or ("map" if "additionalProperties" in inner else inner.get("type", "integer or string"))) + bounds(field)
         default = "required" if name in schema.get("required", ()) else default_of(field)
-        description = f"{field['description']} {bounds(field)}" if "description" in field else ""
-        if len(description) > CELL_MAX:
-            first_sentence, _, rest = description.partition(". ")
-            description = f"{first_sentence}. More follows below the table."
-            notes.append(f"{code(name)}: {rest.strip()}")
+        description = field.get("description", "")
         rows.append((code(name), kind, default, description) if path.startswith("spec") else (code(name), kind, description))
     head = ("field", "type", "default", "description") if path.startswith("spec") else ("field", "type", "description")
-    yield f"{'###' if '.' in path else '##'} {path}\n{table(head, rows)}"
-    yield from notes + below
+    yield f"{'###' if '.' in path else '##'} {path}\n{described(head, rows)}"
+    yield from below
 
 
 def resource(file: str) -> str:
@@ -139,7 +144,7 @@ def chart_values() -> str:
     text, schema = (CHART / "values.yaml").read_text(), json.loads((CHART / "values.schema.json").read_text())
     rows = values(text.splitlines(), yaml.compose(text), schema, schema)
     introduction = "The values of the [Helm chart](../../charts/zk-operator/README.md). Set them with `--set` or in a values file."
-    return page("Chart values", "charts/zk-operator/values.yaml", introduction, table(("value", "default", "description"), rows))
+    return page("Chart values", "charts/zk-operator/values.yaml", introduction, described(("value", "default", "description"), rows))
 
 
 def generated() -> dict[str, str]:

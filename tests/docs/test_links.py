@@ -1,10 +1,9 @@
 """The links of every Markdown file, as GitHub resolves them."""
 
 import os
-import re
 
 import pytest
-from pages import BROWSE, REPO, SPAN, anchors, is_external, links, resolve
+from pages import BROWSE, REPO, anchors, is_external, links, resolve, sentences
 
 
 def markdown_files():
@@ -84,5 +83,5 @@ def test_the_written_pages_keep_to_their_budgets():
 
 
 def test_a_cell_of_a_table_has_at_most_two_sentences():
-    rows = [(page.name, line.strip("| ")) for page in written_pages() for line in page.read_text().splitlines() if line.lstrip().startswith("|")]
-    assert [(page, cell) for page, row in rows for cell in re.sub(SPAN, "code", row).split(" | ") if len(re.findall(r"\.\** ", cell)) > 1] == []
+    rows = [(page, line.strip("| ")) for page in markdown_files() for line in (REPO / page).read_text().splitlines() if line.lstrip().startswith("|")]
+    assert [(page, cell) for page, row in rows for cell in row.split(" | ") if len(sentences(cell)) > 2] == []

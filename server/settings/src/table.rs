@@ -129,7 +129,7 @@ pub(crate) const TABLE: &[(Topic, &[Key])] = &[
         at_least("autopurge.snapRetainCount", 3, INT).or("3").parsed().reloads("the next purge").spec(Within(3, 10_000)),
         flag("closeSessionTxn.enabled").or("true").spec(Plain),
         one_of("data.unusable", &["resync", "wait", "exit"]).or("resync")
-            .own("what a member does if it cannot use its data, or finds the data of another member. With `resync`, a member [heals damaged files](divergence.md#damaged-files) by itself, and exits for other causes. A member that waits takes part in nothing, says why in `/commands/member`, and can be told to `resync`. The operator's members wait"),
+            .own("what a member does if its data is unusable or that of another member: `resync` [heals damaged files](divergence.md#damaged-files), and exits for other causes. With `wait`, which the operator sets, it stays out until you request a resync, and says why in `/commands/member`"),
         text("dataDir").or_computed("required").parsed(),
         flag("datadir.autocreate").or("true"),
         text("dataLogDir").or_computed("`dataDir`").parsed(),
@@ -147,7 +147,7 @@ pub(crate) const TABLE: &[(Topic, &[Key])] = &[
             .own("the [memory](server.md#memory) that the process may use, if that is less than the limit of its cgroup or machine"),
         number("preAllocSize", ANY, 1 << 22).or("65536").spec(Within(64, 1_048_576)),
         millis("selfCheck.intervalMs", ANY, INT).or("60000").spec(Within(1000, 86_400_000))
-            .own("how often a member checks its [memory](divergence.md#damaged-memory), and that its files match it. A [scrub](divergence.md#the-scrub) of the files follows each 30 checks. With 0, only snapshots check the memory"),
+            .own("how often a member checks its [memory](divergence.md#damaged-memory), and that its files match it, with a [scrub](divergence.md#the-scrub) after each 30 checks. With 0, only snapshots check the memory"),
         flag("serializeLastProcessedZxid.enabled").or("true"),
         at_least("snapCount", 2, INT).or("100000").spec(Within(2, BILLION)),
         one_of("snapshot.compression.method", &["gz", "snappy"]).spec(Plain),
