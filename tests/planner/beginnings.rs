@@ -213,7 +213,7 @@ fn every_ensemble_begins_with_all_data_that_it_had_or_asked_for() {
     for seed in (1000..).take(seeds) {
         // Shown with a failure only.
         println!("seed {seed}");
-        let mut random = Random(seed);
+        let mut random = Random::new(seed);
         begin(new_ensemble(&mut random), &mut random);
     }
 }
@@ -335,7 +335,7 @@ fn the_oracle_finds_each_wrong_decision() {
     let missed = MUTANTS.into_iter().filter(|(name, shows, mutant)| {
         let finds = |seed: &u64| {
             let failure = catch_unwind(|| {
-                let mut random = Random(*seed);
+                let mut random = Random::new(*seed);
                 let mut fake = new_ensemble(&mut random);
                 fake.origin.mutant = Some(*mutant);
                 begin(fake, &mut random);
@@ -347,7 +347,7 @@ fn the_oracle_finds_each_wrong_decision() {
                 .or(failure.downcast_ref::<&str>().copied());
             text.is_some_and(|text| text.contains("oracle"))
         };
-        let seeds = (0..100_000).filter(|seed| shows(&new_ensemble(&mut Random(*seed))));
+        let seeds = (0..100_000).filter(|seed| shows(&new_ensemble(&mut Random::new(*seed))));
         let seed = seeds.take(60).find(finds);
         println!("mutant: {name}: seed {seed:?}");
         seed.is_none()

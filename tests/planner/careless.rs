@@ -139,7 +139,7 @@ fn play(fake: &mut Fake, mistake: Mistake, random: &mut Random) -> Vec<String> {
 
 /// The last part of a walk.
 pub(crate) fn errs(fake: &mut Fake, seed: u64) {
-    let mut random = Random(seed.rotate_left(32));
+    let mut random = Random::new(seed.rotate_left(32));
     fake.ensemble.metadata.annotations = None;
     play(fake, random.pick(&MISTAKES), &mut random);
 }
@@ -156,7 +156,7 @@ fn limited() -> Fake {
 fn each_mistake_takes_at_most_one_command() {
     for (number, mistake) in MISTAKES.into_iter().enumerate() {
         for seed in 0..2 {
-            let given = play(&mut limited(), mistake, &mut Random(seed));
+            let given = play(&mut limited(), mistake, &mut Random::new(seed));
             assert!(given.len() <= 1, "mistake {number}: {given:?}");
         }
     }
@@ -173,7 +173,7 @@ fn deletes_all_claims_and_hibernates(fake: &mut Fake, _: &mut Random) -> usize {
 fn deleted_claims_are_replaced_before_a_hibernation() {
     let mut fake = limited();
     fake.lead(MemberId(1));
-    deletes_all_claims_and_hibernates(&mut fake, &mut Random(0));
+    deletes_all_claims_and_hibernates(&mut fake, &mut Random::new(0));
     let status = fake.pass().status;
     assert!(
         status.has_reason(ConditionType::Ready, zk_crd::Reason::ClaimDeleted) && status.problems[0].urgent
@@ -229,7 +229,7 @@ fn a_limit_below_the_data_is_refused_with_its_cause() {
     for (mistake, cause, advice) in cases {
         let mut fake = limited();
         fake.data_bytes = 40 * MI;
-        mistake(&mut fake, &mut Random(0));
+        mistake(&mut fake, &mut Random::new(0));
         let planned = fake.run(5);
         assert!(
             planned.status.is_true(ConditionType::Stalled) && planned.summary.contains(cause),
@@ -298,7 +298,7 @@ fn the_oracles_catch_a_planner_that_makes_a_mistake_worse() {
         let message = failure(move || {
             let mut fake = limited();
             fake.origin.mutant = Some(mutant);
-            play(&mut fake, mistake, &mut Random(0));
+            play(&mut fake, mistake, &mut Random::new(0));
         });
         assert!(message.as_ref().is_some_and(|message| message.contains(check)), "{check}: {message:?}");
     }

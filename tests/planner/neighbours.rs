@@ -16,7 +16,7 @@ pub(crate) struct Neighbours {
 
 impl Neighbours {
     pub(crate) fn new(seed: u64, fake: &mut Fake) -> Self {
-        let mut random = Random(!seed);
+        let mut random = Random::new(!seed);
         (fake.disks.grow_offline, fake.disks.measured_every) = (random.one_in(2), random.pick(&[1, 5]));
         fake.disks.resized_every = 1 + seed / 3 % 3 * 10;
         fake.toleration = if seed % 4 < 2 { 150 } else { 0 };

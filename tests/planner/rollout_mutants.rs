@@ -14,7 +14,7 @@ use zk_plan::{
 use self::Wrong::{Decides, Reads};
 use crate::beginnings::all_facts;
 use crate::fake::{Fake, Mutant, Quality, State, Store, ensemble};
-use crate::walk::{SEEDS, SILENT_LEADER, walk};
+use crate::walk::{SEEDS, walk};
 
 // The checks, each by a part of its message.
 const LEADER_LAST: &str = "the leader goes last";
@@ -158,7 +158,7 @@ fn silent_means_down(observed: &mut Observed) {
 
 /// Each mutant with the check that must catch it, and the seed that caught it last. Only the seeds that the planner itself walks
 /// count. If the test has to search among them, it prints the seed. Write it here.
-const IN_WALKS: [(&str, Wrong, &str, u64); 13] = [
+const IN_WALKS: [(&str, Wrong, &str, u64); 12] = [
     ("the leader restarts first", Decides(leader_restarts_first), LEADER_LAST, 0),
     ("the leader hands over first", Decides(leader_hands_over_first), LEADER_LAST, 0),
     ("the leader does not hand over", Decides(leader_does_not_hand_over), HANDOVER, 0),
@@ -175,7 +175,6 @@ const IN_WALKS: [(&str, Wrong, &str, u64); 13] = [
     ("a dead member is the second", Decides(dead_members_need_no_proof), UNPROVEN, 2),
     ("a lost member is the second", Decides(lost_members_need_no_proof), UNPROVEN, 2),
     ("a resync of the majority", Reads(the_leader_is_always_right), MAJORITY, 2),
-    ("a sidecar hides the leader", Reads(only_the_pod_can_be_ready), UNPROVEN, SILENT_LEADER),
     ("a silent voter is down", Reads(silent_means_down), OUTAGE, 0),
 ];
 
@@ -229,6 +228,17 @@ fn silence(fake: &mut Fake) {
 fn silence_with_bad_sidecars(fake: &mut Fake) {
     fake.quality.insert(Revision::of(&fake.ensemble), Quality::BadSidecar);
     silence(fake);
+}
+
+/// Fault: the only voter led, was silent, and had a sidecar that was not ready. It got the unproven template of an observer.
+fn silent_only_voter(fake: &mut Fake) {
+    fake.spec().replicas = 1;
+    fake.run_until(|fake| fake.members.len() == 2 && fake.done());
+    let old = Revision::of(&fake.ensemble);
+    fake.edit(2000, Quality::Loner);
+    fake.run_until(|fake| is_new(fake, 101));
+    fake.quality.insert(old, Quality::BadSidecar);
+    fake.member(1).unreachable = u32::MAX;
 }
 
 /// The old template keeps member 3 from ending its resync. The observer has the new template, and cannot use its data.
@@ -417,7 +427,7 @@ fn local_volume_on_a_cordoned_node(fake: &mut Fake) {
 }
 
 /// Each mutant goes just beyond what a rule allows.
-const AT_EDGES: [(&str, Wrong, &str, Story); 21] = [
+const AT_EDGES: [(&str, Wrong, &str, Story); 22] = [
     ("a full voter takes over", Decides(member_3_takes_over), "a successor has room", only_member_2_has_room),
     (
         "each pod finds a node",
@@ -457,6 +467,7 @@ const AT_EDGES: [(&str, Wrong, &str, Story); 21] = [
         LEADER_LAST,
         silence_with_bad_sidecars,
     ),
+    ("a sidecar hides the leader", Reads(only_the_pod_can_be_ready), UNPROVEN, silent_only_voter),
     ("a copy is stuck a second early", Reads(resyncs_are_a_second_older), UNPROVEN, stuck_copy),
     ("any member waits for a stuck copy", Reads(apart_means_unusable), UNPROVEN, stuck_copy_beside_a_loner),
     (

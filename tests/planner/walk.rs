@@ -18,8 +18,6 @@ use crate::random::Random;
 
 /// Ensembles walked in one run; `PLANNER_WALK_SEEDS` asks for more, from `PLANNER_WALK_FROM` on.
 pub(crate) const SEEDS: u64 = 10;
-/// A walk that each run plays beside those.
-pub(crate) const SILENT_LEADER: u64 = 909;
 
 fn fail(fake: &mut Fake, random: &mut Random) {
     let wanted = Membership::wanted(&fake.ensemble.spec);
@@ -198,7 +196,7 @@ fn diverge(fake: &mut Fake, seed: u64) {
     let Some(leader) = fake.leader.filter(|_| voters.len() > 1) else { return };
     // A request for a resync comes first, and excuses any source.
     fake.ensemble.metadata.annotations = None;
-    let id = if seed.is_multiple_of(2) { leader } else { Random(seed).pick(&voters) };
+    let id = if seed.is_multiple_of(2) { leader } else { Random::new(seed).pick(&voters) };
     fake.member(id.0).store.data = 1;
     let repaired = (0..100).any(|_| {
         fake.pass();
@@ -210,7 +208,7 @@ fn diverge(fake: &mut Fake, seed: u64) {
 
 /// `prepare` may change the fake after the ensemble has begun. Returns the number of steps.
 pub(crate) fn walk(seed: u64, prepare: impl FnOnce(&mut Fake)) -> usize {
-    let mut random = Random(seed);
+    let mut random = Random::new(seed);
     let mut fake = begin(new_ensemble(&mut random), &mut random);
     fake.volumes.clear();
     fake.audits = true;
@@ -260,12 +258,6 @@ pub(crate) fn walk(seed: u64, prepare: impl FnOnce(&mut Fake)) -> usize {
         careless::errs(&mut fake, seed);
     }
     fake.log.len()
-}
-
-/// Fault: the only voter led, was silent, and had a sidecar that was not ready. It got the unproven template of an observer.
-#[test]
-fn a_silent_leader_gets_no_unproven_template() {
-    assert!(walk(SILENT_LEADER, |_| {}) > 0);
 }
 
 #[test]

@@ -55,7 +55,7 @@ pub(crate) struct Workload {
 impl Workload {
     /// `nodes` is at least [`shape::NODES_MIN`].
     pub(crate) fn new(mix: Mix, nodes: u64, sessions: usize) -> Self {
-        let (shape, rng, run) = (Shape::new(), Rng::new(scatter(1)), std::process::id());
+        let (shape, rng, run) = (Shape::new(), Rng::new(1), std::process::id());
         Self { mix, nodes, shape, rng, run, parts: vec![0..0; sessions], blocks: 0 }
     }
 

@@ -94,7 +94,7 @@ pub(crate) fn run(options: &Options) -> Result<Report> {
         let mut workload = Workload::new(mix(options)?, nodes, active);
         drive(&options.plan, open(options)?, active, |session, out, xid| workload.queue(session, out, xid))?
     } else {
-        let data = Rng::new(88_172_645_463_325_252).letters(size);
+        let data = Rng::new(2).letters(size);
         prepare(options, active, &data)?;
         drive(&options.plan, open(options)?, active, on_keys(options, active, data))?
     };
@@ -118,7 +118,7 @@ fn on_keys(
     active: usize,
     data: Vec<u8>,
 ) -> impl FnMut(usize, &mut Vec<u8>, i32) -> Expect {
-    let (mut rng, mut path) = (Rng::new(0x9E37_79B9_7F4A_7C15), String::new());
+    let (mut rng, mut path) = (Rng::new(3), String::new());
     let mut parents: Vec<_> = (0..active).map(|session| (create_parent(session), 0_u64)).collect();
     move |session, out, xid| {
         if options.op == Operation::Create {

@@ -49,7 +49,7 @@ pub(crate) struct Shape {
 
 impl Shape {
     pub(crate) fn new() -> Self {
-        Self { path: String::new(), text: Rng::new(scatter(0)).letters(TEXT_LEN + DATA_MAX) }
+        Self { path: String::new(), text: Rng::new(0).letters(TEXT_LEN + DATA_MAX) }
     }
 
     /// The path and the data of a node.

@@ -1,5 +1,6 @@
 //! The digest that the leader predicts is the one that every member then has, whatever is outstanding.
 
+use crate::dice::Dice;
 use crate::prep_support::*;
 use zk_jute::OpCode;
 use zk_jute::consts::perms;
@@ -7,38 +8,34 @@ use zk_jute::records::Acl;
 use zk_jute::request::Request;
 use zk_jute::txn::Txn;
 
-/// splitmix64: enough to choose operations, the same on every machine.
-struct Random(u64);
+/// Chooses operations.
+struct Random(Dice);
 
 impl Random {
-    fn below(&mut self, limit: u64) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        (z ^ (z >> 31)) % limit
+    fn below(&mut self, limit: usize) -> usize {
+        self.0.below(limit)
     }
 
     /// One of few paths, so that operations meet.
     fn path(&mut self) -> String {
         let depth = self.below(3) + 1;
-        (0..depth).map(|_| format!("/{}", ["a", "b", "c"][self.below(3) as usize])).collect()
+        (0..depth).map(|_| format!("/{}", ["a", "b", "c"][self.below(3)])).collect()
     }
 
     fn version(&mut self) -> i32 {
-        [-1, -1, -1, 0, 1, 2][self.below(6) as usize]
+        [-1, -1, -1, 0, 1, 2][self.below(6)]
     }
 
     fn simple(&mut self) -> Request {
         let path = self.path();
         match self.below(10) {
-            0..=2 => create_flags(&path, [0, 0, 1, 1, 2, 3, 4][self.below(7) as usize]),
+            0..=2 => create_flags(&path, [0, 0, 1, 1, 2, 3, 4][self.below(7)]),
             3 => create_as(OpCode::CreateContainer, &path, 4, Some(vec![Acl::open()])),
             4 => create_ttl(&path, 5 + self.below(2) as i32, 100),
             5 | 6 => delete(&path, self.version()),
             7 | 8 => set_data(
                 if self.below(9) == 0 { "/" } else { &path },
-                [b"x", b"yy".as_slice()][self.below(2) as usize],
+                [b"x", b"yy".as_slice()][self.below(2)],
                 self.version(),
             ),
             _ => check(&path, self.version()),
@@ -64,7 +61,7 @@ impl Random {
 }
 
 fn run(seed: u64) -> (usize, usize) {
-    let mut random = Random(seed);
+    let mut random = Random(Dice::new(seed));
     let mut leader = Leader::new();
     let (mut good, mut bad) = (0, 0);
     for _ in 0..400 {
@@ -113,7 +110,7 @@ fn predicted_digests_hold_for_random_histories() {
 #[test]
 fn what_the_leader_accepts_never_fails_when_applied() {
     for seed in 1000..1050 {
-        let mut random = Random(seed);
+        let mut random = Random(Dice::new(seed));
         let mut leader = Leader::new();
         for _ in 0..300 {
             let request = random.simple();
