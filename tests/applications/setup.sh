@@ -53,6 +53,7 @@ setup_applications() {
   application_jars flink "$FLINK_VERSION"
   application_jars hbase "$HBASE_VERSION"
   application_jars bookkeeper "$BOOKKEEPER_VERSION"
+  suite_jars solr "$SOLR_DIR"
   fill "$ZKE_CACHE/patroni-$PATRONI_VERSION" fetch_patroni || die "Patroni could not be fetched"
   if [[ $(apt-cache policy clickhouse-server) == *"Candidate: $CLICKHOUSE_VERSION"* ]]; then
     fill "$ZKE_CACHE/clickhouse-$CLICKHOUSE_VERSION" unpack_with_libraries clickhouse-server clickhouse-common || die "ClickHouse could not be fetched"
