@@ -158,24 +158,23 @@ fn silent_means_down(observed: &mut Observed) {
 
 /// Each mutant with the check that must catch it, and the seed that caught it last. Only the seeds that the planner itself walks
 /// count. If the test has to search among them, it prints the seed. Write it here.
-const IN_WALKS: [(&str, Wrong, &str, u64); 12] = [
-    ("the leader restarts first", Decides(leader_restarts_first), LEADER_LAST, 0),
-    ("the leader hands over first", Decides(leader_hands_over_first), LEADER_LAST, 0),
-    ("the leader does not hand over", Decides(leader_does_not_hand_over), HANDOVER, 0),
-    ("no quorum gate", Decides(|e, o, now| despite("a quorum is", plan(e, o, now), o)), QUORUM, 14),
-    ("no settling", Decides(|e, o, now| hasty(i32::MAX, e, o, now)), SETTLED, 5),
-    ("the quorum need not settle", Decides(|e, o, now| hasty(i32::MAX, e, o, now)), SETTLED_QUORUM, 0),
-    ("one pass settles a member", Decides(each_pass_counts_twice), SETTLED, 2),
+const IN_WALKS: [(&str, Wrong, &str, u64); 11] = [
+    ("the leader restarts first", Decides(leader_restarts_first), LEADER_LAST, 1),
+    ("the leader hands over first", Decides(leader_hands_over_first), LEADER_LAST, 1),
+    ("the leader does not hand over", Decides(leader_does_not_hand_over), HANDOVER, 1),
+    ("no settling", Decides(|e, o, now| hasty(i32::MAX, e, o, now)), SETTLED, 0),
+    ("the quorum need not settle", Decides(|e, o, now| hasty(i32::MAX, e, o, now)), SETTLED_QUORUM, 2),
+    ("one pass settles a member", Decides(each_pass_counts_twice), SETTLED, 4),
     (
         "a live member is the second",
         Decides(|e, o, now| despite("not back yet", plan(e, o, now), o)),
         UNPROVEN,
-        2,
+        0,
     ),
-    ("a dead member is the second", Decides(dead_members_need_no_proof), UNPROVEN, 2),
-    ("a lost member is the second", Decides(lost_members_need_no_proof), UNPROVEN, 2),
+    ("a dead member is the second", Decides(dead_members_need_no_proof), UNPROVEN, 1),
+    ("a lost member is the second", Decides(lost_members_need_no_proof), UNPROVEN, 1),
     ("a resync of the majority", Reads(the_leader_is_always_right), MAJORITY, 2),
-    ("a silent voter is down", Reads(silent_means_down), OUTAGE, 0),
+    ("a silent voter is down", Reads(silent_means_down), OUTAGE, 4),
 ];
 
 #[test]
@@ -341,6 +340,12 @@ fn new_member_lags(fake: &mut Fake) {
     fake.member(101).lag = fake.spec().rollout.max_lag_zxids + 400;
 }
 
+/// No restart helps member 3, so the quorum needs both other voters.
+fn voter_is_stranded(fake: &mut Fake) {
+    roll_until(fake, |fake| is_new(fake, 101));
+    fake.strand(MemberId(3));
+}
+
 fn paused(fake: &mut Fake) {
     fake.spec().rollout.paused = true;
     new_template(fake);
@@ -427,7 +432,13 @@ fn local_volume_on_a_cordoned_node(fake: &mut Fake) {
 }
 
 /// Each mutant goes just beyond what a rule allows.
-const AT_EDGES: [(&str, Wrong, &str, Story); 22] = [
+const AT_EDGES: [(&str, Wrong, &str, Story); 23] = [
+    (
+        "no quorum gate",
+        Decides(|e, o, now| despite("a quorum is", plan(e, o, now), o)),
+        QUORUM,
+        voter_is_stranded,
+    ),
     ("a full voter takes over", Decides(member_3_takes_over), "a successor has room", only_member_2_has_room),
     (
         "each pod finds a node",
