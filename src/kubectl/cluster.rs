@@ -69,8 +69,10 @@ impl Cluster {
         }
         let others: Vec<String> =
             self.list(false).await?.iter().map(|other| other.name().to_owned()).collect();
-        let others =
-            if others.is_empty() { "nor any other".to_owned() } else { format!("but {}", others.join(", ")) };
+        let others = match others.is_empty() {
+            true => "which has none: name another namespace with -n".to_owned(),
+            false => format!("but {}", others.join(", ")),
+        };
         Err(anyhow!("there is no ensemble {name} in namespace {}, {others}", self.namespace))
     }
 

@@ -244,7 +244,7 @@ def test_the_log_names_why_each_member_failed(tmp_path):
         with pytest.raises(wire.Closed):
             wire.Connection(proxy.port, timeout_ms=1500)
         wait_until(lambda: f"{closed}: Connection refused" in proxy.log.read_text(), 10, "the cause")
-        assert "spec.networkPolicy.clients" in proxy.log.read_text()
+        assert all(setting in proxy.log.read_text() for setting in ("spec.networkPolicy.clients", "client.secure"))
 
 
 @pytest.mark.parametrize(

@@ -262,7 +262,8 @@ impl Connection<'_> {
             Some(end @ End::NoMember) => {
                 let failures: Vec<_> =
                     self.failures.iter().map(|(name, why)| format!("{name}: {why}")).collect();
-                let advice = "if the members serve, check --members, and that the firewalls admit the proxy (on Kubernetes, spec.networkPolicy.clients)";
+                let advice = "if the members serve, check --members, the firewalls (on Kubernetes, spec.networkPolicy.clients), \
+                    and the settings for TLS (client.secure, ssl.trustStore.location, ssl.keyStore.location)";
                 report(remote, &format!("{end} (session {session}; {}): {advice}", failures.join("; ")));
             }
             Some(end @ End::NoHandshake) => report(remote, &end.to_string()),

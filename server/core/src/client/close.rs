@@ -28,7 +28,7 @@ pub enum CloseReason {
     SessionInvalid(SessionId),
     #[error("wrong password for session {0}")]
     WrongPassword(SessionId),
-    #[error("authentication failed for scheme {0:?}")]
+    #[error("authentication failed: {0}")]
     AuthFailed(String),
     #[error("the ensemble requires a login (enforce.auth.schemes), and a request came without one")]
     AuthRequired,

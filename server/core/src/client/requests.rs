@@ -231,7 +231,9 @@ impl ClientConn {
                 }
                 self.answer(received, ready(xid, op, 0, ErrorCode::Ok));
             }
-            Err(Refusal::Failed) => self.refuse(CloseReason::AuthFailed(scheme.to_string()), failure),
+            Err(Refusal::Failed) => {
+                self.refuse(CloseReason::AuthFailed(format!("scheme {scheme:?}")), failure)
+            }
             Err(Refusal::WrongEnsemble) => {
                 self.refuse(CloseReason::WrongEnsemble(String::from_utf8_lossy(&auth).into()), None);
             }

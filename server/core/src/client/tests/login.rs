@@ -44,7 +44,8 @@ fn a_login_with_sasl_gives_an_identity_and_a_failed_one_ends_the_connection() {
 
     let mut rig = Rig::connected();
     assert_eq!(rig.login("wrong"), (ErrorCode::AuthFailed as i32, None));
-    assert!(matches!(rig.conn.closing(), Some(CloseReason::AuthFailed(_))));
+    let why = rig.conn.closing().expect("a reason").to_string();
+    assert!(why.starts_with("authentication failed: sasl: user \""), "{why}");
 }
 
 #[test]

@@ -45,7 +45,7 @@ fn failed_authentication_is_answered_and_ends_the_connection() {
     let mut rig = Rig::connected();
     rig.send(-4, &auth("kerberos", b"x"));
     assert_eq!(rig.only_reply(), (-4, 0, ErrorCode::AuthFailed as i32, Bytes::new()));
-    assert_eq!(rig.conn.closing(), Some(&CloseReason::AuthFailed("kerberos".into())));
+    assert_eq!(rig.conn.closing(), Some(&CloseReason::AuthFailed(r#"scheme "kerberos""#.into())));
 }
 
 /// Fault: identities were counted, not weighed. They travel with every write, and 65 of a megabyte made a packet that no
