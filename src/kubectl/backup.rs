@@ -15,6 +15,8 @@ use super::edits::{Edit, hint};
 use super::forward::forward;
 
 const FROM_ADVICE: &str = "to read the store directly, add --from DESTINATION";
+/// Each request starts a new agent. If that takes longer, the command prints what it waits for.
+const QUIET_SECONDS: u32 = 10;
 
 /// A request by the annotation [`BACKUP`] or [`DRILL`].
 pub(super) fn edit(ensemble: &ZkEnsemble, annotation: &'static str, now: Timestamp) -> anyhow::Result<Edit> {
@@ -44,9 +46,9 @@ pub(super) async fn wait(
             return Ok(Some(backup.clone()));
         }
         let health = status.condition(ConditionType::BackupHealthy);
-        if let Some(failure) = health.filter(|health| health.holds() == Some(false) && health.message != told)
-        {
-            told.clone_from(&failure.message);
+        let hinders = health.filter(|it| it.holds().map_or(seconds - left > QUIET_SECONDS, |holds| !holds));
+        if let Some(cause) = hinders.filter(|cause| cause.message != told) {
+            told.clone_from(&cause.message);
             eprintln!("{}\nthe request stays, and this command waits up to {left} s", Plain(&told));
         }
         if left == 0 {

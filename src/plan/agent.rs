@@ -17,6 +17,9 @@ pub const SECRETS: &str = "secrets";
 pub const VOLUME: &str = "volume";
 pub const LOG_VOLUME: &str = "log-volume";
 
+/// [`Report::problem`] if the agent finds no member to read from.
+pub const NO_MEMBER: &str = "the agent reaches no member that serves";
+
 /// All that an agent knows.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Task {

@@ -9,8 +9,9 @@ from zkharness.agents import VOLUME
 from zkharness.certificates import Authority
 from zkharness.charts import CHART, Release
 from zkharness.clients import client
-from zkharness.kubernetes import host_address, kubectl, secret
+from zkharness.kubernetes import Namespace, host_address, kubectl, secret
 from zkharness.manual import command
+from zkharness.operators import Operator
 from zkharness.resources import ZkEnsemble
 from zkharness.s3 import KEYS, S3
 from zkharness.servers import wait_until
@@ -71,6 +72,19 @@ def test_a_history_in_s3_is_restored_at_three_times(operator, namespace, tmp_pat
             assert_nothing_lost(copy.address(), histories)
             copy.kubectl("delete")
         assert not s3.overwritten()
+
+
+def test_a_new_ensemble_reports_no_failure_and_a_mistyped_claim_is_named(operator: Operator, namespace: Namespace) -> None:
+    """Faults: the first backup failed while DNS lacked the members. With a wrong claim, the command was silent, and finished requests waited again."""
+    claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "128Mi"}}}
+    namespace.apply({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "backups"}, "spec": claim})
+    assert "name another namespace with -n" in namespace.zk("backup", "zoo", code=1)
+    zoo = ZkEnsemble(namespace, backup=VOLUME).apply().wait_rolled_out()
+    assert "fails" not in namespace.zk("backup", "zoo")
+    assert "BackupFailed" not in namespace.kubectl("get", "events")
+    zoo.apply(backup={"destinationPath": "/other", "volume": {"claimName": "bakups"}})
+    assert 'persistentvolumeclaim "bakups" not found' in namespace.zk("drill", "zoo", "--timeout=30", code=1)
+    assert {row["name"]: row["state"] for row in zoo.status()["requests"]} == {"backup": "Done", "drill": "Waiting"}
 
 
 @pytest.mark.oldest

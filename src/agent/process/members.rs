@@ -9,7 +9,7 @@ use hyper::StatusCode;
 use parking_lot::Mutex;
 use zk_backup::ports::{Member, Members, Parts};
 use zk_backup::{Fault, Time, Zxid};
-use zk_plan::agent::{SECRETS, Task};
+use zk_plan::agent::{NO_MEMBER, SECRETS, Task};
 use zk_plan::template::objects::TOKEN_KEY;
 use zk_plan::{AUTHORITY, CERTIFICATE, MemberFacts};
 use zk_probe::{AdminPort, MemberTls, ProbeError};
@@ -46,7 +46,7 @@ impl Voters {
     }
 
     pub(super) fn port(&self, member: usize) -> Result<Arc<AdminPort>, Fault> {
-        self.ports.lock().get(member).cloned().ok_or_else(|| failed("no member serves"))
+        self.ports.lock().get(member).cloned().ok_or_else(|| failed(NO_MEMBER))
     }
 }
 
@@ -66,7 +66,8 @@ impl Members for Voters {
             let digest = u64::from_str_radix(last.digest.strip_prefix("0x")?, 16).ok()?.cast_signed();
             Some(Member { index, leads: facts.leads(), epoch: facts.current_epoch, zxid: last.zxid, digest })
         };
-        Ok(all.into_iter().filter_map(member).collect())
+        let serving: Vec<_> = all.into_iter().filter_map(member).collect();
+        if serving.is_empty() { Err(failed(NO_MEMBER)) } else { Ok(serving) }
     }
 
     async fn clock(&self, member: usize) -> Result<Time, Fault> {

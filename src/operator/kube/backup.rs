@@ -27,10 +27,17 @@ impl Agents<'_> {
         let report = self.read_report(spec, status).await;
         let (holds, reason, message) = backup_health::verdict(
             report.as_ref().map_err(String::as_str),
+            self.age(&self.backup_job(spec)).unwrap_or_default(),
             status.backup.get_or_insert_default(),
         );
         let before = self.blueprint.ensemble.status.as_ref();
         status.set(ConditionType::BackupHealthy, (holds, reason, &message), before, Time(Timestamp::now()));
+    }
+
+    fn backup_job(&self, spec: &BackupSpec) -> Job {
+        let ensemble = self.blueprint.ensemble;
+        let (request, drill) = (request(ensemble, BACKUP), request(ensemble, DRILL));
+        Job::Backup { spec: spec.clone(), request, drill }
     }
 
     /// Runs the agent, and renews `status.backup`.
@@ -40,16 +47,15 @@ impl Agents<'_> {
         status: &mut ZkEnsembleStatus,
     ) -> Result<Report, String> {
         let ensemble = self.blueprint.ensemble;
-        let job = Job::Backup {
-            spec: spec.clone(),
-            request: request(ensemble, BACKUP),
-            drill: request(ensemble, DRILL),
-        };
-        let report = self.run(&job).await;
+        let report = self.run(&self.backup_job(spec)).await;
         let destination = redact::urls(spec.store.destination_path.trim().trim_end_matches('/'));
         let path = format!("{destination}/{}/{}", ensemble.name(), ensemble.uid().unwrap_or_default());
-        let before = status.backup.take().filter(|before| before.path == path);
-        let before = before.unwrap_or(BackupStatus { path, ..BackupStatus::default() });
+        let before = match status.backup.take().unwrap_or_default() {
+            before if before.path == path => before,
+            BackupStatus { request, drill, .. } => {
+                BackupStatus { path, request, drill, ..BackupStatus::default() }
+            }
+        };
         status.backup = Some(backup_health::status(spec, before, report.as_ref().ok(), Timestamp::now()));
         report
     }

@@ -4,10 +4,12 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 use zk_crd::{BackupSpec, BackupStatus, Reason};
 
-use crate::agent::Report;
+use crate::agent::{NO_MEMBER, Report};
 
 /// After so many seconds without a whole copy, the backups are stale. A copy is due every 50 s at the latest.
 const STALE_SECONDS: u64 = 300;
+/// DNS keeps for 30 s that the name of a new member is missing, and the agent tries again within 20 s.
+const STARTING_SECONDS: i64 = 60;
 /// The status has whole seconds, and clocks differ a little.
 const SLACK_SECONDS: i64 = 60;
 const LOST: &str = "the store no longer has backups that retention would have kept";
@@ -44,13 +46,18 @@ pub fn status(
         found.gap == before.gap && before.first_recoverability_point >= found.first_recoverability_point;
     let known = before.gap_time.or(before.first_recoverability_point).filter(|_| same);
     found.gap_time = found.gap.as_ref().map(|_| known.unwrap_or(Time(now)));
-    BackupStatus { path: before.path, ..found }
+    // A new agent does not know at once which requests the last one has carried out.
+    let (request, drill) = (found.request.or(before.request), found.drill.or(before.drill));
+    BackupStatus { path: before.path, request, drill, ..found }
 }
 
-/// `report` has the reason if there is none.
+/// `report` has the reason if there is none. `age` is that of the agent's pod, in seconds.
 #[must_use]
-pub fn verdict(report: Result<&Report, &str>, status: &BackupStatus) -> Verdict {
+pub fn verdict(report: Result<&Report, &str>, age: i64, status: &BackupStatus) -> Verdict {
     let report = match report {
+        Ok(report) if age < STARTING_SECONDS && report.problem.as_deref() == Some(NO_MEMBER) => {
+            return (None, Reason::BackupPending, format!("{NO_MEMBER} yet"));
+        }
         Ok(report) => report,
         Err(why) => return (None, Reason::BackupPending, why.to_owned()),
     };
@@ -139,6 +146,25 @@ mod tests {
         assert_eq!(next(empty, range(20, 20), 20).gap.as_deref(), Some(LOST));
     }
 
+    /// Fault: the first backup of a healthy ensemble was reported as failed, because DNS did not have the members' names yet.
+    #[test]
+    fn a_new_agent_has_a_minute_to_reach_a_member() {
+        let report = Report { problem: Some(NO_MEMBER.to_owned()), ..Report::default() };
+        let reasons = [59, 60].map(|age| verdict(Ok(&report), age, &BackupStatus::default()).1);
+        assert_eq!(reasons, [Reason::BackupPending, Reason::BackupFailed]);
+    }
+
+    /// Fault: with each new agent, the status said again that finished requests wait.
+    #[test]
+    fn a_request_stays_done() {
+        let spec = serde_json::from_str(r#"{ "destinationPath": "s3://b" }"#).expect("a spec");
+        let done = |value: &str| Some(value.to_owned());
+        let before = BackupStatus { request: done("first"), drill: done("first"), ..range(1, 2) };
+        let found = report(BackupStatus { request: done("second"), ..range(1, 2) });
+        let now = status(&spec, before, Some(&found), Timestamp::UNIX_EPOCH);
+        assert_eq!((now.request, now.drill), (done("second"), done("first")));
+    }
+
     #[test]
     fn an_old_copy_a_wrong_clock_and_a_failing_retention_each_have_a_reason() {
         let (well, error) = (range(1, 2), Some("why".to_owned()));
@@ -166,7 +192,7 @@ mod tests {
                 (Some(false), Reason::BackupDamaged),
             ),
         ] {
-            let (holds, reason, _) = verdict(Ok(&report), report.backup.as_ref().expect("a status"));
+            let (holds, reason, _) = verdict(Ok(&report), 0, report.backup.as_ref().expect("a status"));
             assert_eq!((holds, reason), expected);
         }
     }
