@@ -98,6 +98,22 @@ def test_a_frozen_member_is_not_blamed_on_its_client(stage: Callable[..., Scene]
         assert f"cause: {name(member)} stood still for" in zoo.text("why", "session", session)
 
 
+@pytest.mark.full
+def test_a_ping_that_waited_does_not_hide_a_frozen_member(stage: Callable[..., Scene]) -> None:
+    """Fault: the member read the ping when it woke, so the client seemed to have left a healthy member."""
+    zoo = stage()
+    member = zoo.followers()[0]
+    with contextlib.closing(wire.Connection(member.port, timeout_ms=4000)) as connection:
+        session = hex(connection.session)
+        member.signal(signal.SIGSTOP)
+        connection.send("ping", xid=wire.XID_PING)
+        # A client gives up after two thirds of its timeout.
+        time.sleep(connection.timeout_ms / 1500)
+    member.signal(signal.SIGCONT)
+    wait_until(lambda: zoo.has_expired(session), 30, "the session expires")
+    assert f"cause: {name(member)} stood still for" in zoo.text("why", "session", session)
+
+
 def test_a_forgotten_lock_is_named_with_its_holder_and_those_that_wait(zoo: Scene) -> None:
     with login(zoo.members[1], "billing") as billing, login(zoo.members[2], "reports") as reports:
         assert "/zookeeper has no ephemeral nodes" in zoo.text("locks", "/zookeeper")

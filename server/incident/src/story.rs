@@ -8,6 +8,8 @@ use crate::survey::{Answer, Survey};
 
 /// A session expires at a tick after its timeout, and a member reports its clients with a delay.
 const EXPIRY_LATE_MS: u64 = 4000;
+/// After a standstill, a member needs up to this time to read what has waited in its sockets.
+const WAKING_MS: u64 = 250;
 
 /// A connection, with its times by the clock of this machine.
 pub(crate) struct Visit<'a> {
@@ -95,6 +97,15 @@ fn outages(survey: &Survey<'_>, answers: &[Answer<'_, Sessions>]) -> Vec<Outage>
     all
 }
 
+/// When the member last heard of `connection`. What it reads at the end of a standstill may be as old as the standstill.
+fn heard_ms(answer: &Answer<'_, Sessions>, connection: &Connection) -> i64 {
+    let ago = connection.heard_ms_ago;
+    let mut standstills =
+        answer.value.troubles.iter().filter(|trouble| trouble.kind == TroubleKind::StoodStill);
+    let ended = standstills.find(|trouble| trouble.ms_ago.abs_diff(ago) <= WAKING_MS);
+    answer.time(ended.map_or(ago, |trouble| trouble.ms_ago.saturating_add(trouble.lasted_ms).max(ago)))
+}
+
 impl<'a> Story<'a> {
     pub(crate) fn of(survey: &'a Survey<'a>, answers: &'a [Answer<'a, Sessions>], session: Session) -> Self {
         let (mut visits, mut expiry) = (Vec::new(), None);
@@ -103,7 +114,7 @@ impl<'a> Story<'a> {
                 |connection| Visit {
                     member: answer.id,
                     connection,
-                    heard_ms: answer.time(connection.heard_ms_ago),
+                    heard_ms: heard_ms(answer, connection),
                     opened_ms: answer.time(connection.opened_ms_ago),
                     ended_ms: connection.end.as_ref().map(|end| answer.time(end.ms_ago)),
                 },
