@@ -42,13 +42,13 @@ def table(head: Row, rows: Iterable[Row]) -> str:
 
 
 def described(head: Row, rows: Iterable[Row]) -> str:
-    """A table with a description in its last column. A description of more than two sentences goes on below the table."""
+    """A table with a description in its last column. A description of more than two sentences stands whole below the table."""
     short, notes = [], []
     for *cells, description in rows:
         first, *rest = sentences(description)
         if len(rest) > 1:
+            notes.append(f"{cells[0]}: {' '.join([first, *rest])}")
             description = f"{first} More follows below the table."
-            notes.append(f"{cells[0]}: {' '.join(rest)}")
         short.append((*cells, description))
     return "\n\n".join([table(head, short), *notes])
 
