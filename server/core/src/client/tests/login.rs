@@ -5,7 +5,6 @@ use std::sync::Arc;
 use zk_jute::ErrorCode;
 
 use super::*;
-use crate::client::CloseReason;
 use crate::pipeline::auth::certificate_ids;
 use crate::sasl::{Credentials, DigestClient, DigestServer, SaslServer, Service};
 
