@@ -46,8 +46,3 @@ def anchors(text: str) -> set[str]:
     """A heading that occurs again gets a number."""
     slugs = [slug(heading) for heading in re.findall(r"^#{1,6} (.*)$", re.sub(FENCE, "", text, flags=re.M | re.S), re.M)]
     return {f"{one}-{earlier}" if (earlier := slugs[:at].count(one)) else one for at, one in enumerate(slugs)}
-
-
-def sentences(text: str) -> list[str]:
-    """A full stop in code ends no sentence."""
-    return [found[0].strip() for found in re.finditer(rf"(?:{SPAN}|.)+?(?:\.\** |$)", " ".join(text.split()))] or [""]

@@ -8,7 +8,7 @@ from itertools import takewhile
 from typing import Any
 
 import yaml  # type: ignore[import-untyped]
-from pages import REPO, sentences, slug
+from pages import REPO, slug
 
 Schema = dict[str, Any]
 Row = tuple[str, ...]
@@ -39,18 +39,6 @@ EMBEDDED = {
 def table(head: Row, rows: Iterable[Row]) -> str:
     lines = ["| " + " | ".join(" ".join(cell.split()).replace("|", "\\|") for cell in row) + " |" for row in (head, *rows)]
     return "\n".join([lines[0], "|---" * len(head) + "|", *lines[1:]])
-
-
-def described(head: Row, rows: Iterable[Row]) -> str:
-    """A table with a description in its last column. A description of more than two sentences stands whole below the table."""
-    short, notes = [], []
-    for *cells, description in rows:
-        first, *rest = sentences(description)
-        if len(rest) > 1:
-            notes.append(f"{cells[0]}: {' '.join([first, *rest])}")
-            description = f"{first} More follows below the table."
-        short.append((*cells, description))
-    return "\n\n".join([table(head, short), *notes])
 
 
 def code(value: Any) -> str:
@@ -89,7 +77,7 @@ def sections(path: str, schema: Schema, seen: dict[str, str]) -> Iterator[str]:
         description = field.get("description", "")
         rows.append((code(name), kind, default, description) if path.startswith("spec") else (code(name), kind, description))
     head = ("field", "type", "default", "description") if path.startswith("spec") else ("field", "type", "description")
-    yield f"{'###' if '.' in path else '##'} {path}\n{described(head, rows)}"
+    yield f"{'###' if '.' in path else '##'} {path}\n{table(head, rows)}"
     yield from below
 
 
@@ -144,7 +132,7 @@ def chart_values() -> str:
     text, schema = (CHART / "values.yaml").read_text(), json.loads((CHART / "values.schema.json").read_text())
     rows = values(text.splitlines(), yaml.compose(text), schema, schema)
     introduction = "The values of the [Helm chart](../../charts/zk-operator/README.md). Set them with `--set` or in a values file."
-    return page("Chart values", "charts/zk-operator/values.yaml", introduction, described(("value", "default", "description"), rows))
+    return page("Chart values", "charts/zk-operator/values.yaml", introduction, table(("value", "default", "description"), rows))
 
 
 def generated() -> dict[str, str]:

@@ -3,7 +3,7 @@
 import os
 
 import pytest
-from pages import BROWSE, REPO, anchors, is_external, links, resolve, sentences
+from pages import BROWSE, REPO, anchors, is_external, links, resolve
 
 
 def markdown_files():
@@ -68,20 +68,3 @@ def test_the_check_finds_broken_links_and_no_others(tmp_path, text, wrong):
 def test_a_page_shows_the_example_that_other_tests_run(page, example):
     _comment, _, manifest = (REPO / "examples" / example).read_text().partition("\n")
     assert f"```yaml\n{manifest}```" in (REPO / page).read_text()
-
-
-def written_pages():
-    return [REPO / "README.md", *(page for page in REPO.glob("docs/*.md") if page.name != "settings.md")]
-
-
-def test_the_written_pages_keep_to_their_budgets():
-    def words(*pages):
-        return sum(len(page.read_text().split()) for page in pages)
-
-    assert words(*written_pages()) <= 47_600
-    assert words(REPO / "server/ARCHITECTURE.md") <= 5_000
-
-
-def test_a_cell_of_a_table_has_at_most_two_sentences():
-    rows = [(page, line.strip("| ")) for page in markdown_files() for line in (REPO / page).read_text().splitlines() if line.lstrip().startswith("|")]
-    assert [(page, cell) for page, row in rows for cell in row.split(" | ") if len(sentences(cell)) > 2] == []

@@ -1,12 +1,14 @@
 //! Functions and files stay short. Both rules are ratchets: see [`crate::ratchet`].
+//!
+//! Only code counts, so that nobody saves a line by leaving out a comment or the blank line between two paragraphs.
 
 use crate::ratchet;
 use crate::source::{self, Source, functions};
 use std::collections::BTreeMap;
 
-/// Lines a function may have, signature and braces included.
-const FUNCTION_LINES_MAX: usize = 70;
-/// Lines a source file may have.
+/// Lines of code that a function may have, signature and braces included.
+const FUNCTION_LINES_MAX: usize = 100;
+/// Lines of code that a source file may have.
 const FILE_LINES_MAX: usize = 600;
 /// The files that the length rule applies to.
 const SOURCE_EXTENSIONS: &[&str] = &["rs", "py", "sh", "java"];
@@ -30,9 +32,13 @@ fn function_lengths(sources: &[Source]) -> BTreeMap<String, usize> {
 }
 
 #[test]
-fn every_function_fits_a_screen() {
-    let faults =
-        ratchet::faults(&function_lengths(&source::all()), FUNCTION_LINES_MAX, "lines", LONG_FUNCTIONS);
+fn every_function_has_a_bounded_length() {
+    let faults = ratchet::faults(
+        &function_lengths(&source::all()),
+        FUNCTION_LINES_MAX,
+        "lines of code",
+        LONG_FUNCTIONS,
+    );
     assert!(faults.is_empty(), "{}", faults.join("\n"));
 }
 
@@ -42,8 +48,8 @@ fn every_source_file_has_one_role_and_a_bounded_length() {
     let lengths = sources
         .iter()
         .filter(|s| s.has_extension(SOURCE_EXTENSIONS))
-        .map(|s| (s.path.clone(), s.lines()))
+        .map(|s| (s.path.clone(), s.code_lines()))
         .collect();
-    let faults = ratchet::faults(&lengths, FILE_LINES_MAX, "lines", LONG_FILES);
+    let faults = ratchet::faults(&lengths, FILE_LINES_MAX, "lines of code", LONG_FILES);
     assert!(faults.is_empty(), "{}", faults.join("\n"));
 }

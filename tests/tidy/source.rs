@@ -26,9 +26,23 @@ impl Source {
         self.path.rsplit_once('.').is_some_and(|(_, ext)| extensions.contains(&ext))
     }
 
-    pub(crate) fn lines(&self) -> usize {
-        self.text.lines().count()
+    pub(crate) fn code_lines(&self) -> usize {
+        let comment_starts = if self.has_extension(&["py", "sh"]) { SCRIPT_COMMENTS } else { C_COMMENTS };
+        count_code_lines(&self.text, comment_starts)
     }
+}
+
+/// How a line of a comment begins in Rust and Java. The last two are the later lines of a block comment.
+const C_COMMENTS: &[&str] = &["//", "/*", "* ", "*/"];
+/// How it begins in Python and shell scripts.
+const SCRIPT_COMMENTS: &[&str] = &["#"];
+
+/// Counts the lines that are neither blank nor only a comment.
+fn count_code_lines(text: &str, comment_starts: &[&str]) -> usize {
+    text.lines()
+        .map(str::trim)
+        .filter(|line| !line.is_empty() && !comment_starts.iter().any(|start| line.starts_with(start)))
+        .count()
 }
 
 /// Every text file, sorted by path. Files that are not UTF-8 (golden bytes) are left out.
@@ -62,7 +76,7 @@ fn relative(path: &Path) -> String {
     relative.to_string_lossy().replace('\\', "/")
 }
 
-/// A function: its name, its first line (from 1) and how many lines it spans, signature and closing brace included.
+/// A function: its name, its first line (from 1) and its lines of code, signature and closing brace included.
 pub(crate) struct Function {
     pub(crate) name: String,
     pub(crate) line: usize,
@@ -84,7 +98,8 @@ pub(crate) fn functions(text: &str) -> Vec<Function> {
         let name: String = code[at..].chars().take_while(|c| c.is_alphanumeric() || *c == '_').collect();
         if let Some(end) = body_end(&code[at..]).filter(|_| !name.is_empty()) {
             let line = code[..start].matches('\n').count() + 1;
-            found.push(Function { name, line, length: code[start..=at + end].matches('\n').count() + 1 });
+            let length = count_code_lines(&text[start..=at + end], C_COMMENTS);
+            found.push(Function { name, line, length });
         }
     }
     found
@@ -211,4 +226,14 @@ fn a_function_is_measured_past_braces_in_strings_comments_and_characters() {
     let text = "fn a() {\n    let x = \"}\"; // }\n    let y = '}';\n    let z = r#\"}\"}\"#; /* } */\n}\nfn b();\nfn c<'a>(x: &'a [u8; 2]) -> u8 {\n    1\n}\n";
     let found: Vec<_> = functions(text).into_iter().map(|f| (f.name, f.line, f.length)).collect();
     assert_eq!(found, [("a".into(), 1, 5), ("c".into(), 7, 3)]);
+}
+
+#[test]
+fn comments_and_blank_lines_are_no_code() {
+    let rust = "/// Why.\nfn a() {\n    // A rule.\n    b(); // Its end.\n\n    *c = 1;\n}\n";
+    assert_eq!(functions(rust)[0].length, 4);
+
+    let code_lines = |path: &str, text: &str| Source { path: path.into(), text: text.into() }.code_lines();
+    assert_eq!(code_lines("a.rs", &format!("#[test]\n{rust}")), 5);
+    assert_eq!(code_lines("a.py", "# Why.\n\nb = 7 // 2\n"), 1);
 }
