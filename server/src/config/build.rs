@@ -17,6 +17,7 @@ use super::ensemble::{
 };
 use super::environment::Sources;
 use super::home::Home;
+use super::java_paths::check_java_spelling;
 use super::memory::{MemorySettings, read_memory};
 use super::metrics::read_metrics;
 use super::pauses::read_pauses;
@@ -50,10 +51,10 @@ pub fn knows_old_ttls(sources: &Sources) -> Result<bool, Vec<Diagnostic>> {
     if settings.errors.is_empty() { Ok(old_ttls) } else { Err(settings.errors) }
 }
 
-/// Properties that only clients use: the principal that a client expects of its server. The flags of a JVM may
-/// contain them on a server too.
+/// Properties that only clients use: the principal that a client expects of its server, and the version of its library.
+/// The flags of a JVM may contain them on a server too.
 fn is_for_clients(key: &str) -> bool {
-    matches!(key, "zookeeper.server.principal" | "zookeeper.server.realm")
+    matches!(key, "zookeeper.server.principal" | "zookeeper.server.realm" | "zookeeper.version")
 }
 
 /// A valid configuration with its warnings.
@@ -225,6 +226,9 @@ fn read_storage(settings: &mut Settings) -> Option<StorageConfig> {
         settings.missing("dataDir", "a directory for snapshots and myid");
         return None;
     };
+    check_java_spelling(settings, "dataDir");
+    check_java_spelling(settings, "dataLogDir");
+
     let log_limit_kib = settings.number_or_off("txnLogSizeLimitInKb");
     let force_sync = !settings.disables_protection("forceSync", "no");
     if !force_sync {

@@ -96,7 +96,7 @@ impl Sources {
             for (key, value) in hidden(&whole, text.starts_with("-D") && value.is_none()) {
                 let form = "write each flag as -DKEY=VALUE, between spaces and outside of quotes";
                 let (origin, message) = (Origin::whole(variable), format!("{key} has no effect: {form}"));
-                if *has_quoted_value {
+                if *has_quoted_value || passes_flags_on(text) {
                     // It may be the option of another program.
                     settings.warn(origin, message);
                 } else {
@@ -138,6 +138,14 @@ impl Sources {
         found.extend(self.defines.iter().map(|word| define("-D", word)));
         found
     }
+}
+
+/// True for a property of another program whose value is a list of JVM flags, such as `-Dchild.options=-Dkey=value`.
+fn passes_flags_on(flag: &str) -> bool {
+    let Some((key, value)) = flag.strip_prefix("-D").and_then(|property| property.split_once('=')) else {
+        return false;
+    };
+    !is_ours(key) && (value.starts_with("-D") || value.starts_with("-X"))
 }
 
 /// The settings that `text` mentions before any comment. If it `is_well_formed`, other checks cover the first one.

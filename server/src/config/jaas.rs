@@ -19,6 +19,26 @@ pub(super) struct Module {
     pub(super) options: BTreeMap<String, String>,
 }
 
+/// Replaces each `${NAME}` by one of `properties`. As in Java, `${{` and a `${` without an end stay.
+///
+/// # Errors
+/// A property is not set.
+pub(super) fn expand(mut value: &str, properties: &BTreeMap<String, String>) -> Result<String, &'static str> {
+    let mut out = String::new();
+    while let Some((before, rest)) = value.split_once("${")
+        && let Some((name, after)) = rest.split_once('}')
+    {
+        out.push_str(before);
+        match properties.get(name) {
+            _ if name.starts_with('{') => out.extend(["${", name, "}"]),
+            Some(found) => out.push_str(found),
+            None => return Err("a value has ${NAME} of a property that is not set: set it with -D"),
+        }
+        value = after;
+    }
+    Ok(out + value)
+}
+
 /// Reads all sections, by name. `${NAME}` in a value stands for one of `properties`.
 ///
 /// # Errors
@@ -68,30 +88,8 @@ impl Tokens<'_> {
             }
             self.expect("=", "an option is key=value, and the last one ends with a semicolon")?;
             let value = self.some()?;
-            options.insert(key, self.expand(&value)?);
+            options.insert(key, expand(&value, self.properties).map_err(|fault| (self.line, fault))?);
         }
-    }
-
-    /// Replaces each `${NAME}`. As in Java, `${{` and a `${` without an end stay.
-    fn expand(&self, mut value: &str) -> Result<String, (usize, &'static str)> {
-        let mut out = String::new();
-        while let Some((before, rest)) = value.split_once("${")
-            && let Some((name, after)) = rest.split_once('}')
-        {
-            out.push_str(before);
-            match self.properties.get(name) {
-                _ if name.starts_with('{') => out.extend(["${", name, "}"]),
-                Some(found) => out.push_str(found),
-                None => {
-                    return Err((
-                        self.line,
-                        "a value has ${NAME} of a property that is not set: set it with -D",
-                    ));
-                }
-            }
-            value = after;
-        }
-        Ok(out + value)
     }
 
     fn some(&mut self) -> Result<String, (usize, &'static str)> {

@@ -14,6 +14,7 @@ mod environment;
 mod follow;
 mod home;
 mod jaas;
+mod java_paths;
 mod jvm_flags;
 pub mod keys;
 mod members;

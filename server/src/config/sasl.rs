@@ -190,6 +190,17 @@ fn read_kerberos(
 
 fn read_sections(settings: &mut Settings, key: &str) -> BTreeMap<String, Vec<Module>> {
     let Some(file) = settings.text(key) else { return BTreeMap::new() };
+    let mut properties = settings.java_properties.clone();
+    properties.extend(settings.all());
+
+    let file = match jaas::expand(&file, &properties) {
+        Ok(file) => file,
+        Err(fault) => {
+            settings.error(settings.place(key), format!("{key}: {fault}"));
+            return BTreeMap::new();
+        }
+    };
+
     // Java also takes a URL, and a second `=` that excludes other files.
     let text = match read_text(file.trim_start_matches('=').trim_start_matches("file:").as_ref()) {
         Ok(text) => text,
@@ -198,8 +209,7 @@ fn read_sections(settings: &mut Settings, key: &str) -> BTreeMap<String, Vec<Mod
             return BTreeMap::new();
         }
     };
-    let mut properties = settings.java_properties.clone();
-    properties.extend(settings.all());
+
     jaas::parse(&text, &properties).unwrap_or_else(|(line, fault)| {
         settings.error(Origin { source: file.into(), line }, fault.to_owned());
         BTreeMap::new()

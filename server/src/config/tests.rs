@@ -1,5 +1,6 @@
 mod as_saved;
 mod guide;
+mod other_programs;
 mod protection;
 
 use std::path::PathBuf;
