@@ -934,9 +934,9 @@ tests:
         values: '1x12'
     alert_rule_test:
       - alertname: ClaimDeleted
-        eval_time: 10m
+        eval_time: 1m
       - alertname: ClaimDeleted
-        eval_time: 11m
+        eval_time: 2m
         exp_alerts:
           - exp_labels: { severity: critical, namespace: "prod", ensemble: "zoo" }
             exp_annotations:

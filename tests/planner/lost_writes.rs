@@ -169,3 +169,57 @@ fn a_volume_stays_while_it_may_have_the_only_copy_of_a_write() {
         assert_eq!(fake.pass().steps[0].key(), ("move", Some(MemberId(2))));
     }
 }
+
+/// Three members with this old data, after a user has deleted all claims. Member 1 leads.
+fn with_deleted_claims(old_data: [Lie; 3]) -> Fake {
+    let mut fake = with_volumes(None);
+    fake.lead(MemberId(1));
+    for (id, lie) in (1..).zip(old_data) {
+        fake.member(id).lie = Some(lie);
+    }
+    fake.run(1);
+
+    fake.volumes.values_mut().for_each(|volume| volume.is_deleted = true);
+    fake
+}
+
+fn members_with_deleted_claims(fake: &Fake) -> Vec<u64> {
+    fake.volumes.iter().filter(|(_, volume)| volume.is_deleted).map(|(id, _)| id.0).collect()
+}
+
+/// Fault: one cut stopped the rescue of all claims, and the data ended with the pods.
+#[test]
+fn cuts_and_quarantines_do_not_hold_up_the_rescue_of_deleted_claims() {
+    let cut: Lie = |facts| aside(facts, "cut-60000001a", true);
+    let quarantine: Lie = |facts| aside(facts, "quarantine-1", true);
+    let mut fake = with_deleted_claims([cut, cut, quarantine]);
+
+    fake.run(80);
+
+    assert_eq!(members_with_deleted_claims(&fake), [0; 0]);
+}
+
+#[test]
+fn a_kept_history_holds_up_only_the_rescue_of_its_own_claim() {
+    let mut fake = with_deleted_claims([|_| {}, |facts| aside(facts, "kept-2", true), |_| {}]);
+
+    let status = fake.run(80).status;
+
+    assert_eq!(members_with_deleted_claims(&fake), [2]);
+    let detail = &status.problems[0].detail;
+    assert!(detail.contains("zoo-2 gets no new claim until you discard kept-2"), "{detail}");
+    assert_eq!(status.next_command.expect("a command").command, "kubectl zk discard zoo zoo-2 kept-2");
+
+    fake.member(2).lie = None;
+    fake.run(30);
+    assert_eq!(members_with_deleted_claims(&fake), [0; 0]);
+}
+
+#[test]
+fn a_quorum_gets_new_claims_even_if_all_members_have_kept_histories() {
+    let mut fake = with_deleted_claims([|facts| aside(facts, "kept-1", true); 3]);
+
+    fake.run(80);
+
+    assert_eq!(members_with_deleted_claims(&fake), [1]);
+}

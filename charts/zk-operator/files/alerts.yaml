@@ -302,7 +302,7 @@ groups:
           and on (namespace, ensemble) (
             zk_ensemble_voters == 1
             or zk_ensemble_rollout_phase{phase=~"Paused|Stalled"} == 1
-            or zk_ensemble_problem{reason="ClaimDeleted"} offset 10m
+            or zk_ensemble_problem{reason="ClaimDeleted"} offset 1m
           )
           or ignoring (alertname) zkensemble:held{alertname="ClaimDeleted"}
         for: 1m

@@ -3,13 +3,28 @@
 //! Kubernetes keeps a deleted claim for as long as its pod exists. So the data can be saved until then, and any restart of such a
 //! member deletes its copy: see [`super::gate::keeps_data`].
 
+use super::kept_history::{blocking_history, kept_history};
 use super::relocation::{self, Purpose};
 use super::scene::Scene;
 use super::turn::Turn;
 use crate::observation::view::Seat;
 
 pub(crate) fn decide(scene: &Scene<'_>) -> Turn {
-    relocation::in_turn(scene, members(scene), Purpose::Rescue)
+    // Members with a kept history come last. One of them must hold up no other, and its history lasts longer that way.
+    let (with_history, others): (Vec<_>, Vec<_>) =
+        members(scene).into_iter().partition(|seat| kept_history(seat).is_some());
+    let next = if others.is_empty() { with_history } else { others };
+    relocation::in_turn(scene, next, Purpose::Rescue)
+}
+
+/// The member for which the rescue waits, and its kept history, if no other member can get a new claim meanwhile.
+pub(crate) fn blocked_member<'a>(scene: &Scene<'a>) -> Option<(&'a Seat<'a>, String)> {
+    let mut first = None;
+    for seat in members(scene) {
+        let history = blocking_history(scene, seat)?;
+        first.get_or_insert((seat, history));
+    }
+    first
 }
 
 /// The members whose data ends with their pods.

@@ -7,6 +7,7 @@ pub(crate) mod fencing;
 pub(crate) mod gate;
 pub(crate) mod handover;
 pub(crate) mod hibernation;
+mod kept_history;
 pub(crate) mod lead;
 pub(crate) mod migration;
 pub(crate) mod nodes;

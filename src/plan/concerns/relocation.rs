@@ -5,6 +5,7 @@
 use zk_crd::{MOVE, Phase, RequestKind, RequestState};
 
 use super::handover::leader_first;
+use super::kept_history::{blocking_history, kept_history};
 use super::nodes::trouble;
 use super::replace::only_voter;
 use super::requests::{self, Timed};
@@ -85,19 +86,27 @@ fn begin(scene: &Scene<'_>, id: MemberId, purpose: Purpose) -> Turn {
             trouble(scene, other).is_none() || trouble(scene, id).is_some()
         });
     }
-    let reason = match purpose {
+    let mut reason = match purpose {
         Purpose::Node => "a user asked for it",
         Purpose::Class => "the storage class has changed",
         Purpose::Rescue => "its claim is deleted",
-    };
-    Step::Move { member: id, uid: member.uid.clone(), reason: reason.to_owned() }.into()
+    }
+    .to_owned();
+    if let Some(history) = kept_history(seat) {
+        reason += &format!("; {history} ends with that claim, because a quorum needs volumes that last");
+    }
+    Step::Move { member: id, uid: member.uid.clone(), reason }.into()
 }
 
 /// The command for the first old data of the member that only a person may delete. A request for a move does not cover that.
 pub(crate) fn discard_first(scene: &Scene<'_>, seat: &Seat<'_>) -> Option<String> {
     let facts = seat.facts()?;
-    let item = set_aside(facts).into_iter().find(|item| item.only_copy)?;
-    Some(discard_command(scene.ensemble, &scene.pod(seat.id), facts, &item.name))
+    let item = if scene.observed.has_deleted_claim(seat.id) {
+        blocking_history(scene, seat)?
+    } else {
+        set_aside(facts).into_iter().find(|item| item.only_copy)?.name
+    };
+    Some(discard_command(scene.ensemble, &scene.pod(seat.id), facts, &item))
 }
 
 /// The state of a request. None while it is valid and the member has its old volume.

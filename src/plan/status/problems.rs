@@ -131,7 +131,12 @@ fn claims(scene: &Scene<'_>) -> Option<Found> {
         }
         Phase::Paused => "The operator saves the data when the pause ends.".to_owned(),
         Phase::Stalled => "The operator saves the data when the rollout can go on.".to_owned(),
-        _ => format!("The operator gives the members new claims in turn.{}", held_up(scene)),
+        _ => match deleted_claims::blocked_member(scene) {
+            Some((seat, history)) => format!(
+                "{seat} gets no new claim until you discard {history}, which may have the only copy of acknowledged writes."
+            ),
+            None => format!("The operator gives the members new claims in turn.{}", held_up(scene)),
+        },
     };
     let hibernation = if scene.ensemble.spec.hibernate { " The hibernation waits for that." } else { "" };
     Some((Reason::ClaimDeleted, message, format!("Delete no pod, and drain no node. {way}{hibernation}")))

@@ -1,0 +1,30 @@
+//! Decides which old data may hold up the replacement of a deleted claim.
+
+use super::scene::Scene;
+use crate::observation::facts::set_aside;
+use crate::observation::view::Seat;
+
+/// The name of a history with acknowledged writes that the ensemble has lost begins with this.
+const KEPT_PREFIX: &str = "kept-";
+
+/// The first history of the member that has acknowledged writes which the ensemble has lost.
+///
+/// Other old data is the usual trace of an election or a repair, and most members have some after a year. It ends with
+/// the deleted claim in any case, so the rescue does not wait for it.
+pub(crate) fn kept_history(seat: &Seat<'_>) -> Option<String> {
+    let items = set_aside(seat.facts()?);
+    items.into_iter().map(|item| item.name).find(|name| name.starts_with(KEPT_PREFIX))
+}
+
+/// The kept history that a user must discard before the member gets a new claim.
+///
+/// Live data comes before old data. So the operator waits for the user only if a quorum would outlast the loss of all pods.
+pub(crate) fn blocking_history(scene: &Scene<'_>, seat: &Seat<'_>) -> Option<String> {
+    let membership = &scene.view.membership;
+    let safe_voters = membership.voters.iter().filter(|id| !scene.observed.has_deleted_claim(**id)).count();
+    if seat.voter && safe_voters < membership.quorum() {
+        return None;
+    }
+
+    kept_history(seat)
+}
