@@ -105,3 +105,22 @@ def test_a_memory_limit_that_the_data_does_not_fit_stops_no_member(operator: Ope
         wait_healed(zoo.wait_rolled_out())
     assert namespace.uids("pods") == pods
     assert_nothing_lost(zoo.address(), [writer.history for writer in writers])
+
+
+def test_a_first_install_that_is_too_large_begins_when_replicas_are_lowered(operator: Operator, namespace: Namespace) -> None:
+    """Fault: the pods kept the list of five voters while the operator counted three, so no leader was ever elected."""
+    namespace.kubectl("create", "quota", "three-volumes", "--hard=persistentvolumeclaims=3")
+    zoo = ZkEnsemble(namespace, replicas=5).apply()
+
+    def three_members_run() -> bool:
+        return sum(pod["status"]["phase"] == "Running" for pod in namespace.list("pods").values()) == 3
+
+    wait_until(three_members_run, 120, "three of five members run", pause_s=1)
+    first_pods = set(namespace.uids("pods").values())
+
+    zoo.apply(replicas=3).wait_rolled_out()
+
+    assert not first_pods & set(namespace.uids("pods").values()), "a member still has the list of five"
+    with writing(zoo.address(), 1) as writers:
+        wait_writes(writers)
+    assert_nothing_lost(zoo.address(), [writer.history for writer in writers])

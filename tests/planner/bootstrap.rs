@@ -115,3 +115,22 @@ fn the_old_volume_that_would_win_an_election_is_chosen_when_all_were_read() {
     assert_eq!(newest(vec![("a", Ok(None)), ("b", read(1, 9))]), Ok(None));
     assert_eq!(newest(vec![("a", Ok(None)), ("b", Err("damaged".to_owned()))]), Err("damaged".to_owned()));
 }
+
+/// Fault: the pods kept the list of five voters while the operator counted three, so no leader was ever elected.
+#[test]
+fn members_take_the_new_list_of_voters_if_replicas_are_lowered_before_the_beginning() {
+    for (before, stuck, after) in [(5, 4, 3), (3, 3, 1)] {
+        let mut fake = Fake::new(ensemble(before, 0));
+        fake.pass();
+        fake.member(stuck).unreachable = 1000;
+        assert!(fake.run(10).summary.ends_with("has yet to answer"), "{}", fake.picture());
+
+        fake.spec().replicas = after;
+        fake.run(60);
+
+        assert!(fake.done(), "{}", fake.picture());
+        for member in fake.members.values() {
+            assert_eq!(member.first_voters, Some(fake.wanted().voters), "{}", fake.picture());
+        }
+    }
+}

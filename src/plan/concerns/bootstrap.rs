@@ -129,15 +129,39 @@ impl Bootstrap<'_> {
         Some(Step::Record { members, begun: true, reason })
     }
 
-    /// Restarts a member with an earlier template, which may be what keeps it from beginning. No member serves yet,
-    /// unless one does not answer and the platform reports its server as ready.
+    /// Restarts a member with an earlier template or list of voters, which may be what keeps it from beginning. No member
+    /// serves yet, unless one does not answer and the platform reports its server as ready.
     fn left_behind(&self) -> Option<Step> {
-        let serves = |seat: &Seat<'_>| seat.facts().map_or(seat.server_ready(), |facts| facts.synced);
-        let due =
-            |seat: &&Seat<'_>| seat.outdated && !seat.stops() && !serves(seat) && self.may_have_data(seat);
-        let seat = self.view.seats.iter().find(due)?;
-        let reason = "the ensemble has not begun, and the template is another one now".to_owned();
-        Some(Step::Restart { member: seat.id, uid: seat.observed?.uid.clone(), successor: None, reason })
+        for seat in &self.view.seats {
+            let serves = seat.facts().map_or(seat.server_ready(), |facts| facts.synced);
+            if seat.stops() || serves || !self.may_have_data(seat) {
+                continue;
+            }
+
+            let reason = if seat.outdated {
+                "the ensemble has not begun, and the template is another one now"
+            } else if self.has_earlier_voters(seat) {
+                "the ensemble has not begun, and has other voters now"
+            } else {
+                continue;
+            };
+            let uid = seat.observed?.uid.clone();
+            return Some(Step::Restart { member: seat.id, uid, successor: None, reason: reason.to_owned() });
+        }
+
+        None
+    }
+
+    /// Whether the member started before a user changed `replicas`. It reads the list of voters only at its start, and
+    /// without a leader no reconfiguration can change that list.
+    fn has_earlier_voters(&self, seat: &Seat<'_>) -> bool {
+        // A restart would not change a list that comes from the member's data, from another member, or from a migration.
+        if past(seat) == Some(Past::History) || self.observed.migrates(self.ensemble) {
+            return false;
+        }
+
+        let Some(told) = seat.facts().and_then(Membership::told) else { return false };
+        told.version == Zxid(0) && told.voters != self.view.membership.voters
     }
 
     /// Gives votes to the recorded members. In a restore, only as many get one that they are a quorum with the first

@@ -3,6 +3,8 @@
 //! Real members ask each other before they begin empty. The fake ones do not, so the oracle judges the planner alone.
 //! Each of its messages starts with "oracle".
 
+use std::collections::BTreeSet;
+
 use zk_member_api::{Source, SourceServer, SourceSummary};
 use zk_plan::volumes::old_volumes;
 use zk_plan::{Ending, MemberFacts, MemberId, Membership, OldEnsemble, Plan, Role, Step, Zxid};
@@ -26,6 +28,16 @@ impl Fake {
                 self.create(member.id, planned.template.clone());
             }
         }
+    }
+
+    /// The voters that a starting member finds in its `zoo.cfg`, unless the ensemble has begun or is a migration.
+    pub(super) fn first_voters(&self) -> Option<BTreeSet<MemberId>> {
+        if self.recorded.is_some() || self.ensemble.spec.old_ensemble().is_some() {
+            return None;
+        }
+
+        let recorded = self.origin.first_members.clone();
+        Some(recorded.unwrap_or_else(|| Membership::wanted(&self.ensemble.spec)).voters)
     }
 
     /// Carries out a step for an ensemble that has not begun.

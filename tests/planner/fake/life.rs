@@ -42,6 +42,7 @@ impl Fake {
         let member = FakeMember {
             uid: self.uids,
             boot: self.uids,
+            first_voters: self.first_voters(),
             zone: None,
             memory_limit: self.memory_limits.get(&revision).copied(),
             revision,

@@ -125,6 +125,8 @@ pub(crate) struct FakeMember {
     pub(crate) uid: u64,
     pub(crate) boot: u64,
     pub(crate) revision: Revision,
+    /// The voters in its `zoo.cfg` at its start, if the ensemble had not begun then.
+    pub(crate) first_voters: Option<BTreeSet<MemberId>>,
     pub(crate) state: State,
     pub(crate) restarts: u32,
     /// When it was last killed for lack of memory.

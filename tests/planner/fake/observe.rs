@@ -142,7 +142,14 @@ impl Fake {
     }
 
     fn facts(&self, id: MemberId, member: &FakeMember) -> MemberFacts {
-        let membership = self.wanted();
+        let mut membership = self.wanted();
+        if let Some(voters) = &member.first_voters
+            && self.recorded.is_none()
+            && !member.store.has_data()
+        {
+            membership.voters = voters.clone();
+        }
+
         let synced = member.state == State::Synced;
         let leads = synced && self.leader == Some(id);
         let all_synced = |ids: &BTreeSet<MemberId>| -> Vec<MemberId> {
