@@ -63,6 +63,24 @@ pub const ALL: &[(&str, &str)] = &[
     ),
     ("lost_record_counts_as_none", "a member whose two records are damaged votes as if it had never had one"),
     ("empty_members_outvote", "an empty member votes whatever the others have"),
+    (
+        "empty_members_vote_at_once",
+        "empty members elect a leader before a distant voter with data has answered",
+    ),
+    (
+        "snap_bounds_nothing",
+        "an emptied member waits for a lost leader, although its SNAP has named the end of its log",
+    ),
+    ("snap_frees_the_vote", "after the beginning of a SNAP, an emptied member votes for any candidate"),
+    (
+        "late_election_skips_the_final_wait",
+        "members that have looked for long do not wait for voters that are starting",
+    ),
+    (
+        "leader_waits_for_lost_voters",
+        "an elected member waits for its timeout, although its voters have left it",
+    ),
+    ("intact_member_forgets_its_claim", "a member without damage has no vote during its resync"),
     ("unusable_data_is_silent", "a member does not tell empty members of data that it cannot use"),
     ("absent_voter_ignored", "a member that has gone back does not wait for an absent voter"),
     ("goes_on_without_alarm", "a member goes on without an absent voter, and raises no alarm"),

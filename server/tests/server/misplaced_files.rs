@@ -4,7 +4,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::common::ensemble::Ensemble;
+use crate::common::ensemble::{Ensemble, is_synced};
 use crate::common::process::{Member, eventually, server};
 
 fn files(dir: &Path, prefix: &str) -> Vec<PathBuf> {
@@ -184,4 +184,153 @@ fn a_restore_that_has_left_the_old_logs_names_them() {
     assert!(!server(&["trust", "--config"]).arg(&member.config).output().expect("trust").status.success());
     fs::remove_dir_all(logs.join("version-2")).expect("remove");
     assert!(has_the_node(&mut member));
+}
+
+/// Three running members with one node. Each has its logs in the directory `logs` beside its data.
+fn ensemble_with_log_volumes(dir: &Path) -> Ensemble {
+    let mut ensemble = Ensemble::below(dir, 3);
+    for member in &ensemble.members {
+        configure(member, &format!("dataLogDir={}", log_volume(member).display()));
+    }
+    ensemble.start();
+    write_to_all(&ensemble);
+    ensemble
+}
+
+fn log_volume(member: &Member) -> PathBuf {
+    member.data().with_file_name("logs")
+}
+
+fn serves_the_node(member: &Member) -> bool {
+    is_synced(member) && member.client().children("/").expect("children").contains(&"kept".to_owned())
+}
+
+fn write_to_all(ensemble: &Ensemble) {
+    ensemble.members[0].client().create("/kept", b"").expect("create");
+    eventually("all members have the node", || ensemble.members.iter().all(serves_the_node));
+}
+
+/// Fault: the member exited at each start, although the others served and had all its writes.
+#[test]
+fn a_member_that_has_lost_its_log_volume_heals_from_the_others() {
+    let dir = tempfile::tempdir().expect("directory");
+    let mut ensemble = ensemble_with_log_volumes(dir.path());
+
+    for stop in [Member::kill, |member: &mut Member| assert_eq!(member.terminate(), Some(0))] {
+        let member = &mut ensemble.members[0];
+        stop(member);
+        fs::remove_dir_all(log_volume(member)).expect("remove");
+        member.spawn(&[]);
+
+        eventually("it serves again", || serves_the_node(member));
+    }
+}
+
+#[test]
+fn members_that_all_lack_their_log_volumes_wait_for_them() {
+    let dir = tempfile::tempdir().expect("directory");
+    let mut ensemble = ensemble_with_log_volumes(dir.path());
+    let unmounted = |member: &Member| member.data().with_file_name("unmounted");
+    ensemble.members.iter_mut().for_each(Member::kill);
+
+    for member in &mut ensemble.members {
+        fs::rename(log_volume(member), unmounted(member)).expect("rename");
+        member.spawn(&[]);
+    }
+    eventually("all refuse", || ensemble.members.iter().all(|member| member.role() == "unusable"));
+    std::thread::sleep(std::time::Duration::from_secs(2));
+    assert!(!ensemble.members.iter().any(is_synced));
+
+    for member in &mut ensemble.members {
+        assert!(member.log().contains("mount the volume"), "{}", member.log());
+        member.kill();
+        fs::remove_dir_all(log_volume(member)).expect("remove");
+        fs::rename(unmounted(member), log_volume(member)).expect("rename");
+    }
+    ensemble.start();
+    eventually("all have the node", || ensemble.members.iter().all(serves_the_node));
+}
+
+/// Fault: the record of promises stayed behind, so the intact member waited without end for the absent one.
+#[test]
+fn a_killed_member_whose_logs_were_moved_needs_no_third_voter() {
+    let dir = tempfile::tempdir().expect("directory");
+    let mut ensemble = Ensemble::below(dir.path(), 3);
+    ensemble.start();
+    write_to_all(&ensemble);
+    ensemble.members[..2].iter_mut().for_each(Member::kill);
+
+    let member = &mut ensemble.members[1];
+    let logs = log_volume(member).join("version-2");
+    configure(member, &format!("dataLogDir={}", log_volume(member).display()));
+    fs::create_dir_all(&logs).expect("directory");
+    for log in files(&member.data(), "log.") {
+        fs::rename(&log, logs.join(log.file_name().expect("name"))).expect("move");
+    }
+    member.spawn(&[]);
+
+    eventually("the pair serves", || serves_the_node(member));
+    assert!(!member.log().contains("record of promises is damaged"), "{}", member.log());
+}
+
+/// Fault: the refusal named `trust`, and that left an empty tree beside logs with every transaction.
+#[test]
+fn trust_replays_logs_that_begin_with_the_first_transaction_of_the_ensemble() {
+    let dir = tempfile::tempdir().expect("directory");
+    let mut ensemble = Ensemble::below(dir.path(), 3);
+    ensemble.start();
+    write_to_all(&ensemble);
+    ensemble.members.iter_mut().for_each(Member::kill);
+
+    for member in &ensemble.members {
+        for file in [files(&member.data(), "snapshot."), files(&member.data(), "origin")].concat() {
+            fs::remove_file(file).expect("remove");
+        }
+        let trusted = server(&["trust", "--config"]).arg(&member.config).output().expect("trust");
+        assert!(trusted.status.success(), "{trusted:?}");
+    }
+
+    ensemble.start();
+    eventually("all have the node", || ensemble.members.iter().all(serves_the_node));
+}
+
+/// Fault: both followers left to ask for a snapshot, and elected one of themselves. The ensemble lacked all 100 nodes.
+#[test]
+fn members_with_one_node_do_not_outvote_the_standalone_server_that_they_join() {
+    check_growth_from_a_standalone_server(1);
+}
+
+/// Fault: the followers logged the DIFF and lost the comparison. One of them then won by its id, and the first member stayed out.
+#[test]
+fn members_with_an_open_session_do_not_displace_the_standalone_server_that_they_join() {
+    check_growth_from_a_standalone_server(0);
+}
+
+/// Three standalone servers become an ensemble. The first has 100 nodes, and each other has `own_nodes`.
+fn check_growth_from_a_standalone_server(own_nodes: usize) {
+    const NODES: usize = 100;
+    let dir = tempfile::tempdir().expect("directory");
+    let mut ensemble = Ensemble::below(dir.path(), 3);
+
+    for (member, nodes) in ensemble.members.iter_mut().zip([NODES, own_nodes, own_nodes]) {
+        let as_member = fs::read_to_string(&member.config).expect("configuration");
+        let lines: Vec<&str> = as_member.lines().filter(|line| !line.starts_with("server.")).collect();
+        fs::write(&member.config, lines.join("\n")).expect("configuration");
+
+        let mut client = member.start();
+        for number in 0..nodes {
+            client.create(&format!("/n{number}"), b"").expect("create");
+        }
+        assert_eq!(member.terminate(), Some(0));
+        fs::write(&member.config, as_member).expect("configuration");
+    }
+
+    ensemble.members[0].spawn(&[]);
+    eventually("it looks for a leader", || ensemble.members[0].role() == "looking");
+    ensemble.members[1..].iter_mut().for_each(|member| member.spawn(&[]));
+
+    eventually("all members serve", || ensemble.members.iter().all(is_synced));
+    for member in &ensemble.members {
+        assert_eq!(member.client().children("/").expect("children").len(), 1 + NODES, "{}", member.log());
+    }
 }

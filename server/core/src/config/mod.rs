@@ -115,6 +115,23 @@ pub struct SyncLimits {
     pub diffs: usize,
 }
 
+/// The longest wait for a voter that does not answer, in ticks. It is the usual `initLimit`.
+const ABSENT_VOTER_TICKS_MAX: u64 = 10;
+
+impl PeerConfig {
+    /// How long a member waits for a voter that may have better data, before it goes on without that voter.
+    ///
+    /// Users raise `initLimit` to hours, so that no transfer is ever cut. That must not lengthen an outage.
+    pub(crate) fn absent_voter_timeout_ms(&self) -> u64 {
+        self.init_limit.min(ABSENT_VOTER_TICKS_MAX) * self.tick_ms
+    }
+
+    /// How long an empty member waits for a silent voter, before it helps to begin a new ensemble.
+    pub(crate) fn new_ensemble_timeout_ms(&self) -> u64 {
+        self.sync_limit.min(ABSENT_VOTER_TICKS_MAX) * self.tick_ms
+    }
+}
+
 impl Default for SyncLimits {
     fn default() -> Self {
         Self { snapshots: 10, diffs: 100 }

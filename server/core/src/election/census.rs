@@ -3,7 +3,7 @@
 //! Each commit that has a copy left is with one of the other voters. So the member first hears them all, and then supports only the
 //! longest history.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use zk_jute::damage::{Promised, covers};
 use zk_jute::{ServerId, Zxid};
@@ -46,6 +46,8 @@ pub(crate) enum Part {
     Confirms(Promised),
     Owes(Promised),
     Waits,
+    /// The member is empty and has heard of no data, but a voter that may be running has yet to report.
+    AwaitsReports,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -55,6 +57,30 @@ pub(crate) struct Finding {
     pub absent: Vec<ServerId>,
     /// A voter that cannot lead, and may have more than each candidate.
     pub withholder: Option<ServerId>,
+    /// When the member goes on without the absent voters. `None` if no timeout ends its wait.
+    pub timeout_at: Option<Instant>,
+}
+
+impl Finding {
+    const VOTES: Self = Self { part: Part::Votes, absent: Vec::new(), withholder: None, timeout_at: None };
+}
+
+/// What a member knows of the voters apart from their reports.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Voters<'a> {
+    pub quorum: &'a QuorumVerifier,
+    /// Those whose connection has closed, or whose address refuses connections.
+    pub unreachable: &'a BTreeSet<ServerId>,
+}
+
+/// How far an empty member is in finding out whether the ensemble is new.
+#[derive(Clone, Copy, Debug, Default)]
+enum FirstReports {
+    #[default]
+    NotAsked,
+    AwaitedUntil(Instant),
+    /// The wait does not begin again, so a voter that starts late does not interrupt the election.
+    Complete,
 }
 
 #[derive(Debug)]
@@ -85,6 +111,7 @@ pub(crate) struct Census {
     absent_since: Option<Instant>,
     /// Since when this member, as a debtor, has had no candidate.
     lacks_since: Option<Instant>,
+    first_reports: FirstReports,
     pub consent: Consent,
     /// The member has undone a resync, so it needs no second request for the next one.
     pub has_taken_back: bool,
@@ -118,7 +145,7 @@ impl Census {
         self.heard.values().filter(move |heard| heard.report.has_data() || heard.has_leader && is_outvoted)
     }
 
-    /// True once other voters have had data for `initLimit`, and none of them could lead with all that is `owed`.
+    /// True once other voters have had data for the timeout of an absent voter, and none of them could lead with all that is `owed`.
     pub(crate) fn lacks_candidate(
         &mut self,
         owed: Promised,
@@ -133,7 +160,12 @@ impl Census {
         };
         let lacks = recent().any(|heard| heard.report.has_data()) && !recent().any(could_lead);
         self.lacks_since = lacks.then(|| self.lacks_since.unwrap_or(now));
-        self.lacks_since.take_if(|since| now.ms_since(*since) >= config.init_limit * config.tick_ms).is_some()
+        self.lacks_since.take_if(|since| now.ms_since(*since) >= config.absent_voter_timeout_ms()).is_some()
+    }
+
+    /// True while this member is empty, and only waits for the first reports of the other voters.
+    pub(crate) const fn awaits_first_reports(&self) -> bool {
+        matches!(self.first_reports, FirstReports::AwaitedUntil(_))
     }
 
     /// `own` is what the files of this member show.
@@ -142,22 +174,78 @@ impl Census {
         cause: Cause,
         own: Promised,
         config: &PeerConfig,
+        voters: Voters<'_>,
+        now: Instant,
+    ) -> Finding {
+        self.heard.retain(|voter, _| voters.quorum.is_voter(*voter));
+
+        if cause == Cause::Empty {
+            if self.consent == Consent::Initialized || mutant!("empty_members_outvote") {
+                return Finding::VOTES;
+            }
+
+            // A voter with data that stops answering may only be restarting.
+            let knows_data = self
+                .with_data(config.my_id, voters.quorum)
+                .any(|heard| heard.is_recent(config, now) || self.consent != Consent::Trusted);
+            if !knows_data {
+                return self.judge_new_ensemble(config, voters, now);
+            }
+        }
+
+        self.first_reports = FirstReports::Complete;
+        self.judge_reports(cause, own, config, voters.quorum, now)
+    }
+
+    /// Decides for an empty member that has heard of no data.
+    ///
+    /// A and B have lost their disks, and C has the data in a distant zone. If A and B voted at once, they would elect
+    /// an empty leader before the first message of C arrives.
+    fn judge_new_ensemble(&mut self, config: &PeerConfig, voters: Voters<'_>, now: Instant) -> Finding {
+        // Without `db.autocreate`, only a person or the operator can have allowed the empty history.
+        let is_allowed = !config.autocreate || self.consent != Consent::None;
+        if is_allowed || mutant!("empty_members_vote_at_once") {
+            self.first_reports = FirstReports::Complete;
+        }
+
+        let timeout_at = match self.first_reports {
+            FirstReports::Complete => return Finding::VOTES,
+            FirstReports::NotAsked => now.plus_ms(config.new_ensemble_timeout_ms()),
+            FirstReports::AwaitedUntil(timeout_at) => timeout_at,
+        };
+
+        let mut silent = Vec::new();
+        for voter in voters.quorum.voters() {
+            let has_reported =
+                self.heard.get(&voter).is_some_and(|heard| heard.has_leader || heard.count >= HEARD_AT);
+            if voter != config.my_id && !has_reported && !voters.unreachable.contains(&voter) {
+                silent.push(voter);
+            }
+        }
+
+        if silent.is_empty() || timeout_at <= now {
+            self.first_reports = FirstReports::Complete;
+            return Finding::VOTES;
+        }
+
+        self.first_reports = FirstReports::AwaitedUntil(timeout_at);
+        Finding { part: Part::AwaitsReports, absent: silent, withholder: None, timeout_at: Some(timeout_at) }
+    }
+
+    /// Decides for a member that has data itself, or has heard of some.
+    fn judge_reports(
+        &mut self,
+        cause: Cause,
+        own: Promised,
+        config: &PeerConfig,
         quorum: &QuorumVerifier,
         now: Instant,
     ) -> Finding {
-        self.heard.retain(|voter, _| quorum.is_voter(*voter));
-        let (is_empty, is_trusted) = (cause == Cause::Empty, self.consent == Consent::Trusted);
-        let is_recent = |heard: &Heard| heard.is_recent(config, now);
-        let recent = || self.heard.iter().filter(|(_, heard)| is_recent(heard));
-        // A voter with data that stops answering may only be restarting.
-        let knows_data = self.with_data(config.my_id, quorum).any(|heard| is_recent(heard) || !is_trusted);
-        if is_empty
-            && (!knows_data || self.consent == Consent::Initialized || mutant!("empty_members_outvote"))
-        {
-            return Finding { part: Part::Votes, absent: Vec::new(), withholder: None };
-        }
+        let is_empty = cause == Cause::Empty;
+        let recent = || self.heard.iter().filter(|(_, heard)| heard.is_recent(config, now));
         let with_data =
             || recent().map(|(voter, heard)| (*voter, heard.report)).filter(|(_, report)| report.has_data());
+
         let most = with_data().map(|(_, report)| report.claim).fold(own, Ord::max);
         let has_candidate = most.1 == own.1
             || with_data().any(|(_, other)| other.kind == Kind::Whole && covers(other.claim, most));
@@ -173,25 +261,30 @@ impl Census {
                 .map(|(voter, _)| *voter)
         };
         let with_me = |is_wanted| present(is_wanted).chain([config.my_id]);
+
         // Without `db.autocreate`, a person has allowed the empty history.
-        let is_allowed = is_empty && (is_trusted || !config.autocreate);
+        let is_allowed = is_empty && (self.consent == Consent::Trusted || !config.autocreate);
         let has_commits =
             quorum.meets_every_quorum(present(|heard| heard.report.kind == Kind::Whole && !heard.went_back));
         let is_absent =
             |voter: &ServerId| !is_allowed && !has_commits && with_me(|_| true).all(|other| other != *voter);
         let absent: Vec<_> = quorum.voters().into_iter().filter(is_absent).collect();
-        // A restore is the act of a quorum.
+
+        // Without `db.autocreate`, only a restore gives up the writes of an absent voter. One member that went back may be
+        // an accident, but a whole quorum shows that a person has chosen those files.
         let may_go_on = config.autocreate && quorum.is_quorum(with_me(|_| true))
             || quorum.is_quorum(with_me(|heard| heard.went_back));
-        let since = (may_go_on && cause != Cause::Unrecorded && !absent.is_empty())
-            .then(|| self.absent_since.unwrap_or(now));
-        let has_waited = since.is_some_and(|since| now.ms_since(since) >= config.init_limit * config.tick_ms);
+        let has_timeout = may_go_on && cause != Cause::Unrecorded && !absent.is_empty();
+        let absent_since = has_timeout.then(|| self.absent_since.unwrap_or(now));
+        let timeout_at = absent_since.map(|since| since.plus_ms(config.absent_voter_timeout_ms()));
+
+        // A has lost its disk, B ends at 1/5, and C is down. A and C may have committed 1/6. If A voted for B now, that
+        // write would be lost.
+        let has_waited = timeout_at.is_some_and(|at| at <= now);
+        let awaits_voter = !absent.is_empty() && !has_waited && !mutant!("absent_voter_ignored");
+
         let part = match most {
-            _ if unknown.is_some()
-                || !absent.is_empty() && !has_waited && !mutant!("absent_voter_ignored") =>
-            {
-                Part::Waits
-            }
+            _ if unknown.is_some() || awaits_voter => Part::Waits,
             (_, Zxid::ZERO) if is_empty => Part::Waits,
             _ if is_allowed && with_data().all(|(_, report)| report.kind == Kind::Whole) => Part::Votes,
             // The same zxid ends the same history.
@@ -199,7 +292,8 @@ impl Census {
             (_, zxid) if mutant!("short_copy_owes_its_own_epoch") => Part::Owes((own.0, zxid)),
             _ => Part::Owes(most),
         };
-        self.absent_since = since;
-        Finding { part, absent, withholder }
+
+        self.absent_since = absent_since;
+        Finding { part, absent, withholder, timeout_at: timeout_at.filter(|_| awaits_voter) }
     }
 }

@@ -80,6 +80,8 @@ pub struct Election {
     next_broadcast: Instant,
     /// Set while a quorum supports the proposal: when it is final unless a better vote comes first.
     finalize_at: Option<Instant>,
+    /// See [`Self::excuse`].
+    excuses_until: Instant,
     /// The voters that owe a history and have said so, each with the epoch that it owes. Bound: the voters.
     debtors: BTreeMap<ServerId, i64>,
     /// The voters whose last notification had [`Remark::Empty`]. Bound: the voters.
@@ -122,6 +124,7 @@ impl Election {
             interval_ms: intervals.min_ms,
             next_broadcast: now.plus_ms(intervals.min_ms),
             finalize_at: None,
+            excuses_until: now.plus_ms(intervals.finalize_ms),
             debtors: BTreeMap::new(),
             empty: BTreeSet::new(),
             insists_at: None,
@@ -147,7 +150,14 @@ impl Election {
     }
 
     /// Ends the final wait if only voters that are `gone` could still bring a better vote.
+    ///
+    /// That holds only at the start of an election, which makes a change of leader quick. Later, a voter that was gone may be
+    /// starting. It takes the final wait and may find a better candidate, so members that skipped the wait would split the votes.
     pub fn excuse(&mut self, gone: &BTreeSet<ServerId>, quorum: &QuorumVerifier, now: Instant) {
+        if now > self.excuses_until && !mutant!("late_election_skips_the_final_wait") {
+            return;
+        }
+
         if self.finalize_at.is_some() && self.all_voters_agree(quorum, gone) {
             self.finalize_at = Some(now);
         }

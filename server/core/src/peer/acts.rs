@@ -74,6 +74,7 @@ impl Peer {
                 let end = self.base.journal.durable();
                 // The operator asked twice, and nothing was written meanwhile.
                 let result = match end {
+                    Zxid::ZERO if self.census.awaits_first_reports() => Ok(Done::Initialized),
                     Zxid::ZERO => self.present_wait().map_or(Ok(Done::Initialized), |why| refused(&*why)),
                     _ => refused(format!("this member has history up to {end}")),
                 };

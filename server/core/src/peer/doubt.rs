@@ -35,8 +35,11 @@ impl Peer {
         if self.base.standing.is_trusted() {
             return 0;
         }
-        let behind_sound_members =
-            if self.base.standing.contradicts_log() { 2 * self.base.config.election_finalize_ms } else { 0 };
+
+        // A member that has lost a comparison may have logged the winner's DIFF, and would then beat it by its id alone.
+        let may_be_wrong = self.base.standing.contradicts_log() || self.base.standing.refuted().is_some();
+        let behind_sound_members = if may_be_wrong { 2 * self.base.config.election_finalize_ms } else { 0 };
+
         // The others pause between their attempts too, and with a short tick they would always come too late.
         let give_way_ms = self.base.ticks_ms(GIVE_WAY_TICKS).max(2 * self.pause_ms());
         behind_sound_members + if self.gave_way { give_way_ms } else { 0 }

@@ -27,6 +27,7 @@ mod room;
 mod slow_disk;
 mod unsure;
 mod unusable;
+mod vote_wait;
 mod votes;
 mod waiting;
 mod watch_guard;
@@ -39,6 +40,7 @@ use handover_pause::HandoverPause;
 use pending_act::PendingAct;
 use read_only::ReadOnlyService;
 use refill::Refilling;
+use vote_wait::VoteWait;
 use waiting::WaitingLinks;
 use watch_guard::WatchGuard;
 use zk_jute::damage::{Claim, Promised};
@@ -145,11 +147,13 @@ pub struct Peer {
     /// When [`Self::census_tick`] is due.
     next_census: Instant,
     /// See [`crate::facts::Facts::waits`].
-    waits: Option<Arc<str>>,
+    waits: Option<VoteWait>,
     /// The newest configuration that came with a vote.
     announced_members: Option<Membership>,
     /// The leader that a reconfiguration named, so that no election is needed.
     designated: Option<Outcome>,
+    /// The leader that this member has left only to ask it for a snapshot.
+    snapshot_source: Option<Outcome>,
     /// The last role was that of a leader that heard from no quorum.
     unheard: bool,
     /// The last role was that of a leader whose tree was in doubt.
@@ -186,6 +190,7 @@ impl Peer {
             waits: None,
             announced_members: None,
             designated: None,
+            snapshot_source: None,
             unheard: false,
             gave_way: false,
             successor: None,
@@ -221,9 +226,7 @@ impl Peer {
                 self.base.unreachable.remove(&from);
                 self.notified(parts, from, &notification);
             }
-            Input::Unreachable(member) => {
-                self.base.unreachable.extend(self.base.quorum().is_voter(member).then_some(member))
-            }
+            Input::Unreachable(member) => self.voter_has_gone(parts, member),
             Input::Link { link, event } => self.link(parts, link, event),
             Input::Tick => {}
             Input::Drain => self.begin_drain(parts),
@@ -476,8 +479,17 @@ impl Peer {
         let Err(end) = flow else { return };
         let designated = end.successor.map(|leader| self.designated(leader));
         self.gave_way = end.cause == EndCause::WrongData && matches!(self.role, RoleState::Leading(_));
+        let snapshot_source = match &self.role {
+            RoleState::Learning(learner) if learner.has_found_need_for_snapshot(&self.base) => {
+                Some(Outcome { leader: learner.leader, vote: learner.vote })
+            }
+            _ => None,
+        };
+
         self.end_role(parts, end.cause, &end.why);
-        (self.designated, self.unheard) = (designated, end.cause == EndCause::NoQuorum);
+        self.designated = designated;
+        self.snapshot_source = snapshot_source;
+        self.unheard = end.cause == EndCause::NoQuorum;
         self.await_disk(parts);
     }
 

@@ -58,7 +58,7 @@ impl Peer {
     fn claim(&self) -> Option<Promised> {
         match &self.role {
             RoleState::Unusable(unusable) => unusable.claim.known(),
-            RoleState::Looking(_) if self.base.standing.no_history() => self.base.standing.owed(),
+            RoleState::Looking(_) if self.base.standing.no_history() => self.base.standing.recorded_debt(),
             RoleState::Looking(_) => Some(self.shown_claim()),
             _ => None,
         }

@@ -68,6 +68,7 @@ impl Peer {
         self.base.long_txn = LongTxn::None;
         (self.vote, self.waits) = (None, None);
         self.designated = None;
+        self.snapshot_source = None;
         self.role = RoleState::AwaitingDisk;
         self.successor = successor_vote;
         if let Some(successor_vote) =
@@ -161,6 +162,8 @@ impl Peer {
 
     /// Memory equals disk: begins the next role. A standalone server never looks for a leader.
     pub(super) fn begin(&mut self, parts: &mut CtxParts<'_>) {
+        let snapshot_source = self.take_snapshot_source();
+
         if self.drain.is_some() {
             self.write_clean_marker(parts);
         } else if self.base.standing.fence().is_some() {
@@ -178,12 +181,30 @@ impl Peer {
             self.disk_failures = 0;
         } else if self.adopt_announced_members(parts) {
             // The next role begins when the configuration is in force.
-        } else if let Some(outcome) = self.designated.take() {
+        } else if let Some(outcome) = self.designated.take().or(snapshot_source) {
             self.go_with(parts, outcome);
         } else {
             self.look_or_pause(parts);
         }
         self.begin_act(parts);
+    }
+
+    /// The leader to which this member returns without an election, to ask for a snapshot.
+    ///
+    /// A leads with 100 writes, and B and C both find that its DIFF does not fit their few. If they held an election, A
+    /// would take no part in it, and they would elect one of themselves.
+    fn take_snapshot_source(&mut self) -> Option<Outcome> {
+        let source = self.snapshot_source.take()?;
+
+        // The leader may have ended its role while this member read its disk.
+        let is_looking = self.kept_votes.contains_key(&source.leader);
+        if is_looking || self.base.unreachable.contains(&source.leader) {
+            return None;
+        }
+
+        // The votes that were kept are for an election that this member skips.
+        self.kept_votes.clear();
+        Some(source)
     }
 
     /// Starts an election from what is durable.

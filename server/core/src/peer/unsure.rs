@@ -8,17 +8,21 @@ use zk_jute::election::{Notification, PeerState};
 use zk_jute::{ServerId, Zxid};
 
 use super::inquiry::listed;
+use super::vote_wait::VoteWait;
 use super::{CtxParts, Peer, RoleState};
 use crate::acts::Mark;
 use crate::effect::{Effect, Observation, PersistOp};
-use crate::election::census::{Cause, Consent, Finding, Part};
+use crate::election::census::{Cause, Consent, Finding, Part, Voters};
 use crate::election::{Kind, Report, Round};
 use crate::mutants::mutant;
+use crate::time::Instant;
 use crate::zab::base::{Ballot, Base};
 
 const NO_HISTORY: &str = "this member has no data and db.autocreate is false, so it cannot vote until it has copied the data of a \
     leader. If the ensemble is new, start all members and run `zk-server initialize zoo.cfg` on each. Otherwise start the \
     members that have data, and if too few are left, run `zk-server trust` here. On Kubernetes, the operator does that";
+const SNAP_INTERRUPTED: &str = "this member has no data, and has lost its leader during the copy. It votes only for a voter that has all \
+    that this leader had logged. Start the other voters. If they are lost, run `zk-server trust` here to give those writes up";
 const SET_ASIDE: &str = "this member has set its data aside, and waits for a voter that has all its writes. Start the other \
     voters. If they are lost, run `zk-server trust` here: the member then takes back the intact part of its data";
 
@@ -49,7 +53,7 @@ impl Peer {
             (RoleState::Loading | RoleState::Resting(_), ..) if self.round == Round::NONE => unknown,
             (_, Some(aside), _) => (
                 Kind::Withheld,
-                standing.owed().unwrap_or((aside.committed.zxid.epoch(), aside.committed.zxid)),
+                standing.recorded_debt().unwrap_or((aside.committed.zxid.epoch(), aside.committed.zxid)),
             ),
             (RoleState::Fenced | RoleState::Loading | RoleState::Resting(_), ..)
             | (.., Some(Cause::Unrecorded)) => (Kind::Withheld, self.shown_claim()),
@@ -96,22 +100,25 @@ impl Peer {
 
     /// Gives this member the ballot that the reports allow. Returns the finding, if the member depends on one.
     pub(super) fn take_census(&mut self, parts: &mut CtxParts<'_>) -> Option<Finding> {
-        let (cause, own, unsure) = (self.cause(), self.shown_claim(), self.base.standing.unsure());
-        let judge =
-            |cause| self.census.judge(cause, own, &self.base.config, self.base.quorum(), parts.now.mono);
-        let finding = cause.map(judge);
+        let own = self.shown_claim();
+        let finding = self.cause().map(|cause| {
+            let voters = Voters { quorum: self.base.quorum(), unreachable: &self.base.unreachable };
+            self.census.judge(cause, own, &self.base.config, voters, parts.now.mono)
+        });
+
+        let standing = &self.base.standing;
         let ballot = match finding.as_ref().map(|finding| finding.part) {
-            None if self.base.standing.no_history() || unsure.is_some() => return None,
+            None if standing.is_blank() => standing.ballot_while_waiting(),
+            None if standing.no_history() || standing.unsure().is_some() => return None,
             None | Some(Part::Votes) => Ballot::Own,
             Some(Part::Owes(most)) => Ballot::Owes(most),
-            Some(Part::Waits | Part::Confirms(_)) => {
-                unsure.and_then(|unsure| unsure.at_most).map_or(Ballot::Abstains, Ballot::Owes)
-            }
+            Some(Part::Waits | Part::AwaitsReports | Part::Confirms(_)) => standing.ballot_while_waiting(),
         };
+
         if let Some(Finding { part, absent, .. }) = &finding
             && !absent.is_empty()
             && (matches!(part, Part::Confirms(_))
-                || *part != Part::Waits && ballot != self.base.standing.ballot())
+                || matches!(part, Part::Votes | Part::Owes(_)) && ballot != self.base.standing.ballot())
             && !mutant!("goes_on_without_alarm")
         {
             parts.out.emit(Effect::Observe(Observation::Unconfirmed(absent.clone())));
@@ -156,7 +163,8 @@ impl Peer {
 
     /// Why this member cannot vote. The last reason ends with the election.
     pub(super) fn present_wait(&self) -> Option<Arc<str>> {
-        self.waits.clone().filter(|_| self.census_deadline().is_some())
+        self.census_deadline()?;
+        Some(self.waits.as_ref()?.text().into())
     }
 
     pub(super) fn ask_all(&self, parts: &mut CtxParts<'_>) {
@@ -168,28 +176,48 @@ impl Peer {
     /// Runs each tick while this member looks for a leader without its own vote.
     pub(super) fn census_tick(&mut self, parts: &mut CtxParts<'_>) {
         self.next_census = parts.now.mono.plus_ms(self.base.config.tick_ms);
+
         let waits = match self.reconsider(parts) {
             Some(finding) => {
                 self.ask_all(parts);
-                self.describe_wait(&finding)
+                if let Some(timeout_at) = finding.timeout_at {
+                    self.next_census = self.next_census.min(timeout_at);
+                }
+                self.describe_wait(&finding, parts.now.mono)
             }
             None if self.takes_files_back(parts) => return,
-            None if self.base.standing.no_history() && !self.base.is_observer() => {
-                Some(if self.base.resync.is_some() { SET_ASIDE } else { NO_HISTORY }.into())
-            }
-            None => None,
+            None if !self.base.standing.no_history() || self.base.is_observer() => None,
+            None if self.base.resync.is_some() => Some(VoteWait::without_timeout(SET_ASIDE)),
+            None if self.base.standing.owed().is_some() => Some(VoteWait::without_timeout(SNAP_INTERRUPTED)),
+            None => Some(VoteWait::without_timeout(NO_HISTORY)),
         };
-        if let Some(text) = waits.as_deref().filter(|_| waits != self.waits) {
-            parts.out.emit(Effect::Observe(Observation::Note(text.to_owned().into())));
+
+        if let Some(wait) = &waits
+            && self.waits.as_ref().is_none_or(|earlier| wait.differs_from(earlier))
+        {
+            parts.out.emit(Effect::Observe(Observation::Note(wait.text().into())));
         }
         self.waits = waits;
+    }
+
+    /// An empty member awaits no report of a voter that is gone.
+    pub(super) fn voter_has_gone(&mut self, parts: &mut CtxParts<'_>, voter: ServerId) {
+        if !self.base.quorum().is_voter(voter) {
+            return;
+        }
+
+        self.base.unreachable.insert(voter);
+        if self.census.awaits_first_reports() {
+            self.reconsider(parts);
+        }
     }
 
     /// The candidate for which a damaged member has set its files aside can lose its vote or its disk. The other members may then
     /// still refill those files. Returns true if the member leaves the election for that.
     fn takes_files_back(&mut self, parts: &mut CtxParts<'_>) -> bool {
         let Base { standing, config, .. } = &self.base;
-        let owed = standing.owed().filter(|_| standing.quarantined().is_some_and(|aside| aside.may_refill));
+        let owed =
+            standing.recorded_debt().filter(|_| standing.quarantined().is_some_and(|aside| aside.may_refill));
         let Some(owed) = owed.filter(|_| self.acting.is_none()) else { return false };
         self.ask_all(parts);
         if !self.census.lacks_candidate(owed, config, self.base.quorum(), parts.now.mono) {
@@ -202,30 +230,42 @@ impl Peer {
         true
     }
 
-    fn describe_wait(&self, Finding { part, absent, withholder }: &Finding) -> Option<Arc<str>> {
+    fn describe_wait(&self, finding: &Finding, now: Instant) -> Option<VoteWait> {
+        let absent = listed(&finding.absent);
+        let seconds_left = finding.timeout_at.map(|at| at.ms_since(now).div_ceil(1000));
+
+        if finding.part == Part::AwaitsReports {
+            let reason = format!(
+                "this member is empty, so it waits for server {absent}, which may have data. If the ensemble is new, \
+                 `zk-server trust` ends the wait"
+            );
+            return Some(VoteWait { reason, seconds_left });
+        }
+
         let last = self.base.journal.durable();
         let cause = match self.cause()? {
             Cause::Empty => "this member is empty, and another one has data".to_owned(),
             Cause::WentBack => format!("the history of this member has gone back to {last}"),
             Cause::Unrecorded => format!("the record of promises is damaged, and the history ends at {last}"),
         };
-        let wait = match withholder {
-            Some(voter) => format!(
-                "server {voter}, which may have more and cannot lead. Do what the log of that server says. To go on without its \
-                 data, stop it and run `zk-server trust` on each member that waits"
-            ),
-            None if *part != Part::Waits => return None,
-            None => {
-                let who = if absent.is_empty() {
-                    "that member".to_owned()
-                } else {
-                    format!("server {}", listed(absent))
-                };
-                format!(
-                    "{who}, which may have later writes. Start all voters. To give those writes up, run `zk-server trust` on each member that waits"
-                )
-            }
-        };
-        Some(format!("{cause}, so it waits for {wait}").into())
+
+        if let Some(voter) = finding.withholder {
+            return Some(VoteWait::without_timeout(format!(
+                "{cause}, so it waits for server {voter}, which may have more and cannot lead. Do what the log of that \
+                 server says. To go on without its data, stop it and run `zk-server trust` on each member that waits"
+            )));
+        }
+
+        if finding.part != Part::Waits {
+            return None;
+        }
+
+        let awaited =
+            if finding.absent.is_empty() { "that member".to_owned() } else { format!("server {absent}") };
+        let reason = format!(
+            "{cause}, so it waits for {awaited}, which may have later writes. Start all voters. To give those writes up, \
+             run `zk-server trust` on each member that waits"
+        );
+        Some(VoteWait { reason, seconds_left })
     }
 }

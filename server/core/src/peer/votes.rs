@@ -41,6 +41,12 @@ impl Peer {
             self.perform(parts, actions);
             return;
         }
+        if let RoleState::Leading(leader) = &mut self.role
+            && is_voter
+            && !is_question(notification)
+        {
+            leader.hear_vote(from, notification);
+        }
         if is_question(notification) {
             if self.base.members().seen.is_some() {
                 return;
@@ -93,7 +99,7 @@ impl Peer {
                 election.excuse(&self.base.unreachable, self.base.quorum(), parts.now.mono)
             }
             RoleState::Leading(leader) => {
-                let flow = leader.require_reachable_quorum(&parts.ctx(&mut self.base));
+                let flow = leader.require_reachable_quorum(&mut parts.ctx(&mut self.base));
                 self.conclude(parts, flow);
             }
             _ => {}

@@ -44,6 +44,8 @@ pub(super) const HOLDS: Flag = Flag("holds");
 pub(super) const OWES_MORE: Flag = Flag("owes-more");
 /// ACKEPOCH: the learner has lost a history in which this transaction was committed. SNAP says if the leader lacks it.
 pub(super) const OWES_COMMIT: Figure<Zxid> = Figure::named("owes-commit");
+/// SNAP of an established leader: the end of its log, which no commit exceeds.
+pub(super) const LOG_END: Figure<Zxid> = Figure::named("log-end");
 /// UPTODATE: the leader proposes no request of the learner's earlier links after this zxid.
 pub(super) const PROPOSED: Figure<Zxid> = Figure::named("proposed");
 /// UPTODATE, and the first PING of a heartbeat link: the leader's number for the learner's link for data.

@@ -279,13 +279,15 @@ impl LearnerHandler {
     /// NEWLEADER comes before what is proposed because it names the configuration that UPTODATE puts in force: a
     /// configuration in a later proposal is not committed yet.
     ///
-    /// `logged` holds the transactions from the logs that come before the history in memory.
+    /// `logged` holds the transactions from the logs that come before the history in memory. Only an established leader
+    /// gives a `log_end`.
     pub(crate) fn synchronize(
         &mut self,
         ctx: &mut Ctx<'_>,
         committed: Zxid,
         new_leader: QuorumPacket,
         logged: Vec<LoggedTxn>,
+        log_end: Option<Zxid>,
     ) {
         let journal = &ctx.base.journal;
         self.leaders_tree = TreeReport::read(&new_leader);
@@ -318,7 +320,8 @@ impl LearnerHandler {
                 let image =
                     Box::new(ctx.base.healed_tree(committed).unwrap_or_else(|| ctx.base.applied_tree()));
                 let zxid = image.last_processed();
-                self.send(self.describing(first(PacketType::Snap, zxid), journal.epochs()), ctx.out);
+                let snap = self.describing(first(PacketType::Snap, zxid), journal.epochs());
+                self.send(super::additions::LOG_END.add_some(snap, log_end), ctx.out);
                 ctx.out.emit(Effect::SendSnapshot { link: self.link, image });
                 (SyncMode::Snap, zxid)
             }

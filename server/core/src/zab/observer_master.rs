@@ -245,6 +245,7 @@ impl ObserverMaster {
                     applied,
                     TreeReport::add_some(new_leader, ctx.base.confirmed_report()),
                     Vec::new(),
+                    None,
                 );
             }
         }

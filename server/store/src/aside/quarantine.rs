@@ -4,8 +4,8 @@
 //! 1. The mark `resync` is written durably beside `myid`. This is the commit point: until then nothing has changed. The
 //!    next recovery makes the following steps. If a crash interrupts it, the one after it repeats them.
 //! 2. `version-2` is renamed to `quarantine-TIME` beside it. At any moment one of the two names has all the old data.
-//! 3. A new `version-2` gets the epochs of the old one, because the promises in them outlive the data. If the data was
-//!    damaged, it also gets the record of what the member owes.
+//! 3. A new `version-2` gets the epochs of the old one, because the promises in them outlive the data. It also gets the
+//!    record of what the member owes, if that is known.
 //! 4. A fence is removed: the data that it excluded is in the quarantine.
 //! 5. The mark records that the data has been set aside.
 //! 6. If the directory belonged to another member, it now belongs to this one: the configurations of the other member go
@@ -26,16 +26,16 @@ use super::manifest::Manifest;
 use crate::config::StoreConfig;
 use crate::disk::{Disk, DiskFile};
 use crate::error::StoreError;
-use crate::files;
 use crate::log::padding;
 use crate::names::{
     self, ACCEPTED_EPOCH, CURRENT_EPOCH, FENCED, KEPT, Layout, MY_ID, QUARANTINE, RESERVE, RESYNC,
 };
 use crate::record::epoch_file::{EpochFile, read_epoch};
-use crate::record::promise_files;
+use crate::record::promise_files::{self, Found};
 use crate::record::promises::{Promises, Stage};
 use crate::store::Store;
 use crate::utc::utc;
+use crate::{files, mutants};
 
 /// The content of the mark `resync`, as JSON.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -258,7 +258,9 @@ impl<D: Disk> Store<D> {
             Ok(EpochFile::Holds(epoch)) => epoch,
             _ => Epoch::ZERO,
         };
-        let record = promise_files::read(&self.disk, &old).map(|found| found.promises);
+        let found = promise_files::read(&self.disk, &old);
+        let owes_history = found.as_ref().is_some_and(|found| self.has_exact_claim(found));
+        let record = found.map(|found| found.promises);
         let current = record.as_ref().map_or_else(|| read(CURRENT_EPOCH), |record| record.current);
         let logs = files::list_logs(&self.disk, &old).unwrap_or_default();
         let snapshots = files::list_snapshots(&self.disk, &old).unwrap_or_default();
@@ -271,8 +273,10 @@ impl<D: Disk> Store<D> {
         for (name, epoch) in [(CURRENT_EPOCH, current), (ACCEPTED_EPOCH, accepted)] {
             files::write_small(&self.disk, &self.layout.in_snap_dir(name), &epoch.to_string())?;
         }
-        match record.filter(|record| record.stage == Stage::Owing) {
+
+        match record.filter(|_| owes_history) {
             Some(owed) => self.begin_promises(Promises {
+                stage: Stage::Owing,
                 accepted,
                 diverged: false,
                 refilled: false,
@@ -280,6 +284,20 @@ impl<D: Disk> Store<D> {
                 ..owed
             }),
             None => Ok(()),
+        }
+    }
+
+    /// True if the member cannot have acknowledged more than this record of its old data says. It may then vote for a
+    /// candidate that has as much, so the ensemble outlasts the loss of its leader during the resync.
+    fn has_exact_claim(&self, found: &Found) -> bool {
+        match found.promises.stage {
+            Stage::Owing => true,
+            Stage::Unsure { .. } => false,
+            _ if mutants::is_active("intact_member_forgets_its_claim") => false,
+            // A power cut takes up to a second from the record, and only the first copy follows each fsync of the log.
+            Stage::Running | Stage::Stopped => {
+                found.is_first && !found.is_copied && self.disk.boot() == Some(found.promises.boot)
+            }
         }
     }
 }

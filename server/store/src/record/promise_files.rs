@@ -49,14 +49,26 @@ fn is_from_before_a_wipe(first: &Promises, second: &Promises) -> bool {
         || first.accepted == second.accepted && first.generation > second.generation && has_less
 }
 
+fn find_copy<D: Disk>(disk: &D, path: &Path, is_first: bool) -> Option<Found> {
+    let (promises, file) = read_copy(disk, path)?;
+    let is_copied = disk.identity(path).is_some_and(|identity| identity != file);
+    Some(Found { promises, path: path.to_owned(), is_first, is_copied, lost: None })
+}
+
+/// The first copy from before `dataLogDir` was set. Users move only the `log.*` files, as they do for a Java server.
+///
+/// Each start begins a new generation. So this copy has the generation of the `second` only until the first start with the
+/// new directory, and is exact until then.
+fn find_left_behind<D: Disk>(disk: &D, layout: &Layout, second: &Found) -> Option<Found> {
+    let left_behind = find_copy(disk, &layout.in_snap_dir(PROMISES), true)?;
+    (left_behind.promises.generation == second.promises.generation).then_some(left_behind)
+}
+
 /// A copy that cannot be read counts as absent.
 pub(crate) fn read<D: Disk>(disk: &D, layout: &Layout) -> Option<Found> {
     let [first_path, second_path] = paths(layout);
-    let [first, second] = [(&first_path, true), (&second_path, false)].map(|(path, is_first)| {
-        let (promises, file) = read_copy(disk, path)?;
-        let is_copied = disk.identity(path).is_some_and(|identity| identity != file);
-        Some(Found { promises, path: path.clone(), is_first, is_copied, lost: None })
-    });
+    let first = find_copy(disk, &first_path, true);
+    let second = find_copy(disk, &second_path, false);
     let Some(second) = second else {
         // A power cut can tear the first copy and the head of the second together.
         let echo = || {
@@ -65,6 +77,7 @@ pub(crate) fn read<D: Disk>(disk: &D, layout: &Layout) -> Option<Found> {
         };
         return first.map(|first| Found { lost: Some(second_path.clone()), ..first }).or_else(echo);
     };
+    let first = first.or_else(|| find_left_behind(disk, layout, &second));
     // An echo of an earlier generation may have a zxid that the member has taken back.
     let second =
         match read_echo(disk, &second_path).filter(|echo| echo.generation == second.promises.generation) {

@@ -139,7 +139,12 @@ impl<D: Disk> Store<D> {
 
     /// Returns the damage, and the record that the member keeps when it sets its data aside or refills it.
     pub(crate) fn assess_damage(&self) -> Option<Damaged<D>> {
-        log_volume::check(&self.disk, &self.layout).ok()?;
+        // A wrong `dataLogDir` looks like a lost volume. For a member with other voters that costs one snapshot, because a
+        // resync keeps the old files, and begins only if the others have the writes.
+        if !self.cfg.asks_voters {
+            log_volume::check(&self.disk, &self.layout).ok()?;
+        }
+
         let (evidence, fence) = (self.read_evidence().ok()?, self.read_fence().ok()?.map(Into::into));
         let damage = Damage {
             claim: Claim::Unknown,

@@ -4,8 +4,8 @@
 
 use std::path::PathBuf;
 
-use zk_jute::Zxid;
 use zk_jute::damage::Trusted;
+use zk_jute::{Epoch, Zxid};
 
 use crate::disk::{Disk, DiskFile};
 use crate::error::{REPLACE, StoreError};
@@ -21,9 +21,15 @@ use crate::refill::damaged::Damaged;
 use crate::snapshot::reader::{NullSink, load_within};
 use crate::store::Store;
 
+/// The first transaction of a new ensemble. If a log begins with it, the missing snapshot is as a rule that of the empty tree.
+/// A start does not rely on that, because the ensemble may have begun with restored data.
+const FIRST_OF_AN_ENSEMBLE: Zxid = Zxid::new(Epoch::new(1), 1);
+
 /// The longest history that loads.
 struct Intact {
     snapshot: Option<Zxid>,
+    /// The first transaction, if the history has no snapshot.
+    origin: Option<Zxid>,
     last: Zxid,
     /// The log with the last transaction after the snapshot, and where that record ends.
     end: Option<(PathBuf, u64)>,
@@ -68,6 +74,9 @@ impl<D: Disk> Store<D> {
             self.keep_as(name, "the files before `zk-server trust` cut them")?;
             self.cut_rest(&intact)?;
         }
+        if let Some(first) = intact.origin {
+            self.note_origin(first)?;
+        }
         let logged = evidence.logged().max(self.end.durable());
         // With the epoch that it had, the member would outrank a voter that has more.
         let current = last.epoch();
@@ -102,7 +111,8 @@ impl<D: Disk> Store<D> {
     fn find_intact(&self, epoch_ends: &[Zxid], seen: Zxid) -> Result<Intact, StoreError> {
         let Self { disk, layout, cfg, .. } = self;
         let is_damage = |error: &StoreError| error.may_be_damage() || self.health.is_lasting(error);
-        let mut intact = Intact { snapshot: None, last: Zxid::ZERO, end: None, has_rest: false };
+        let mut intact =
+            Intact { snapshot: None, origin: None, last: Zxid::ZERO, end: None, has_rest: false };
         for named in files::list_snapshots(disk, layout)? {
             match load_within(disk, &named.path, cfg.max_record, &mut NullSink) {
                 Ok(_) if !self.snapshots.is_rejected(&named.path) => {
@@ -121,14 +131,18 @@ impl<D: Disk> Store<D> {
             after,
             &mut |file, offset, seen| {
                 let Seen::New(txn) = seen else { return Ok(()) };
+                let is_first = after.is_none() && intact.end.is_none();
                 let lacks_beginning =
-                    after.is_none() && intact.end.is_none() && !self.begins_at(txn.zxid())?;
+                    is_first && txn.zxid() != FIRST_OF_AN_ENSEMBLE && !self.begins_at(txn.zxid())?;
                 if lacks_beginning || epoch_ends.iter().any(|end| intact.last < *end && *end < txn.zxid()) {
                     return Err(StoreError::Gap {
                         after: intact.last,
                         found: Some(txn.zxid()),
                         file: file.to_owned(),
                     });
+                }
+                if is_first {
+                    intact.origin = Some(txn.zxid());
                 }
                 (intact.last, intact.end) =
                     (txn.zxid(), Some((file.to_owned(), offset + record_len(&txn.bytes))));

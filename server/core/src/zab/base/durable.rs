@@ -29,6 +29,7 @@ impl Ctx<'_> {
             }
             IoKind::CurrentEpoch(epoch) | IoKind::Install { current: epoch, .. } => {
                 base.epochs.current = *epoch;
+                base.standing.forget_acknowledgement_bound();
                 self.out.emit(Effect::Observe(Observation::EpochCurrent(*epoch)));
             }
             IoKind::Mark(Mark::Fence { reason }) => base.standing.found_fence(Some(Arc::clone(reason))),

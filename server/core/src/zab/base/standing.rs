@@ -35,6 +35,8 @@ pub(crate) struct Standing {
     history: History,
     /// What `history` allows, until [`crate::peer`] has heard the other voters.
     ballot: Ballot,
+    /// See [`Self::bound_acknowledgements`].
+    acknowledged_at_most: Option<Promised>,
     quarantined: Quarantined,
     fence: Option<Arc<str>>,
     doubt: Option<Doubt>,
@@ -79,6 +81,37 @@ impl Standing {
     pub(crate) fn restrict(&mut self, ballot: Ballot) {
         assert!(ballot != Ballot::Own || self.history == History::Whole, "{:?} may not vote", self.history);
         self.ballot = ballot;
+    }
+
+    /// An established leader has begun to send its snapshot, and has this epoch and this end of its log.
+    ///
+    /// A quorum of other voters has confirmed that leader, so its log has each commit that this member can have helped
+    /// to make. If the transfer breaks off, a candidate that has as much is safe. A restart forgets the bound, which
+    /// costs only a wait.
+    pub(crate) fn bound_acknowledgements(&mut self, leaders_log: Promised) {
+        self.acknowledged_at_most = self.acknowledged_at_most.max(Some(leaders_log));
+    }
+
+    /// The member has entered an epoch, and will acknowledge more than any earlier leader had.
+    pub(super) const fn forget_acknowledgement_bound(&mut self) {
+        self.acknowledged_at_most = None;
+    }
+
+    /// The ballot of a member that may have acknowledged more than it has, until it has heard enough voters.
+    pub(crate) fn ballot_while_waiting(&self) -> Ballot {
+        let recorded = self.unsure().and_then(|unsure| unsure.at_most);
+        recorded.or(self.acknowledged_at_most).map_or(Ballot::Abstains, Ballot::Owes)
+    }
+
+    /// True if the member has neither files nor a record of what it has acknowledged.
+    pub(crate) const fn is_blank(&self) -> bool {
+        matches!(self.history, History::Blank)
+    }
+
+    /// What a member without files owes by its own record. A bound from a leader says nothing about the lost files, so
+    /// other members must not take it for data that this member has.
+    pub(crate) const fn recorded_debt(&self) -> Option<Promised> {
+        if self.is_blank() { None } else { self.owed() }
     }
 
     pub(crate) const fn no_history(&self) -> bool {

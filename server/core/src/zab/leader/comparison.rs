@@ -135,7 +135,7 @@ impl Comparison {
 
     /// The leader has entered its epoch, and begins to synchronize.
     pub(super) fn begin(&mut self, ctx: &Ctx<'_>) {
-        let most_ms = ctx.base.ticks_ms(ctx.base.config.init_limit) / 2;
+        let most_ms = ctx.base.config.absent_voter_timeout_ms() / 2;
         let own_ms = self.contradicted_at.map_or(most_ms, |_| ctx.base.ticks_ms(PATIENCE_TICKS));
         self.patient_until = ctx.now.mono.plus_ms(own_ms.min(most_ms));
     }

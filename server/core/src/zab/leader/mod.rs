@@ -17,6 +17,7 @@ mod reconfig;
 mod reconfig_state;
 mod requests;
 mod rounds;
+mod supporters;
 mod tentative;
 #[cfg(test)]
 mod tests;
@@ -83,6 +84,8 @@ pub(crate) struct Leader {
     /// The epoch in which each voter's history ends, from its notifications while it looked for a leader. Bound: the
     /// voters.
     pub claims: BTreeMap<ServerId, i64>,
+    /// The voters that have turned to another candidate or a later round since the election. Bound: the voters.
+    turned_away: std::collections::BTreeSet<ServerId>,
     /// From the establishment on.
     pub primary: Option<Primary>,
     next_ping: Instant,
@@ -132,6 +135,7 @@ impl Leader {
             handlers: BTreeMap::new(),
             outrun: Default::default(),
             claims: BTreeMap::new(),
+            turned_away: Default::default(),
             primary: None,
             next_ping: ctx.now.mono,
             next_early_ping: None,
@@ -301,7 +305,8 @@ impl Leader {
                 return self.release_window(ctx);
             }
             handler.transfer_progressed(ctx.now.mono);
-            handler.synchronize(ctx, committed, new_leader, logged);
+            let log_end = (self.phase == Phase::Broadcast).then(|| ctx.base.journal.appended());
+            handler.synchronize(ctx, committed, new_leader, logged, log_end);
         }
         self.release_window(ctx);
     }

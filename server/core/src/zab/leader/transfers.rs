@@ -6,25 +6,13 @@
 
 use zk_jute::quorum::PacketType;
 
-use super::{Leader, Phase};
+use super::Leader;
 use crate::input::LinkId;
 use crate::mutants::mutant;
-use crate::zab::base::{Ctx, RoleEnd, RoleResult};
+use crate::zab::base::Ctx;
 use crate::zab::packets::bare;
 
 impl Leader {
-    /// Ends the role if too many voters have gone before it is established. One that starts again would find no quorum to join.
-    pub(crate) fn require_reachable_quorum(&self, ctx: &Ctx<'_>) -> RoleResult {
-        if matches!(self.phase, Phase::Discovery | Phase::Broadcast) {
-            return Ok(());
-        }
-        let reachable = &ctx.base.quorum().voters() - &ctx.base.unreachable;
-        if ctx.base.quorum().is_quorum(self.introduced().map(|handler| handler.sid).chain(reachable)) {
-            return Ok(());
-        }
-        Err(RoleEnd::without_quorum(format!("the voters for a quorum have gone in {:?}", self.phase)))
-    }
-
     /// A large snapshot is being sent to a learner. A quorum may wait for this learner, so the limits are extended
     /// while the transfer progresses.
     pub(super) fn progress(&mut self, ctx: &Ctx<'_>, link: LinkId) {

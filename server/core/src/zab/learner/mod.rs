@@ -29,7 +29,7 @@ use self::comparison::Comparison;
 use super::additions::{
     COMPARES, HOLDS, KNOWS_PIECES, LOGS_RESUMPTIONS, LONG_DIFF, OWES_COMMIT, OWES_MORE, TreeReport,
 };
-use super::base::{Ctx, RoleEnd, RoleResult};
+use super::base::{Base, Ctx, RoleEnd, RoleResult};
 use super::heartbeat::Heartbeat;
 use super::io_stream::IoKind;
 use super::learner_handler::LearnerHandler;
@@ -164,6 +164,8 @@ pub(crate) struct Learner {
     is_reading_back: bool,
     /// From a [`LONG_DIFF`] until this member serves.
     gets_long_diff: bool,
+    /// The member knew before this attempt that only a snapshot helps it.
+    began_with_snapshot_request: bool,
 }
 
 impl Learner {
@@ -203,6 +205,7 @@ impl Learner {
             comparison: Comparison::default(),
             is_reading_back: false,
             gets_long_diff: false,
+            began_with_snapshot_request: ctx.base.standing.needs_image(),
         };
         let (to, port) = learner.target;
         ctx.out.emit(Effect::Connect { link: learner.link, to, port });
@@ -552,6 +555,11 @@ impl Learner {
         for link in [self.link].into_iter().chain(self.beside.link()) {
             ctx.out.emit(Effect::Close { link, reason: why.to_owned() });
         }
+    }
+
+    /// True if this attempt has shown that the member needs a snapshot of its leader.
+    pub(crate) const fn has_found_need_for_snapshot(&self, base: &Base) -> bool {
+        base.standing.needs_image() && !self.began_with_snapshot_request
     }
 
     /// Observers that this follower serves.

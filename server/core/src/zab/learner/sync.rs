@@ -22,7 +22,7 @@ use crate::config::Membership;
 use crate::effect::{Keep, Observation, PersistOp, Port, SyncMode};
 use crate::mutants::mutant;
 use crate::tree::DataTree;
-use crate::zab::additions::{LONG_DIFF, OUTVOTED, PROPOSED, read_epochs};
+use crate::zab::additions::{LOG_END, LONG_DIFF, OUTVOTED, PROPOSED, read_epochs};
 use crate::zab::base::expired_by;
 use crate::zab::base::{Ctx, Refutation, RoleEnd, RoleResult};
 use crate::zab::own_history::{OutlinedHistory, OwnHistory, is_before};
@@ -56,6 +56,7 @@ impl Learner {
                 let told = packet.data.clone().and_then(|data| Reader::new(data).i64().ok()).map(Zxid);
                 self.lacks_after =
                     own.filter_map(|point| self.leaders_epochs.lacks_after(point)).chain(told).min();
+                self.note_leaders_log_end(ctx, packet)?;
                 self.stage = Stage::AwaitingImage(packet.zxid);
                 self.announce(ctx, packet.kind);
                 self.comparison = Comparison::begin(ctx, packet, false);
@@ -82,6 +83,20 @@ impl Learner {
         self.gets_long_diff = LONG_DIFF.is_set(packet);
         self.comparison = Comparison::begin(ctx, packet, true);
         self.stage = Stage::Syncing;
+        Ok(())
+    }
+
+    /// Lets a voter that has lost its data vote again, even if the leader fails before the snapshot is complete.
+    fn note_leaders_log_end(&self, ctx: &mut Ctx<'_>, snap: &QuorumPacket) -> RoleResult {
+        let Some(log_end) = LOG_END.read(snap) else { return Ok(()) };
+        self.require_epoch(ctx, log_end)?;
+
+        if self.observer || !ctx.base.quorum().is_voter(ctx.base.my_id()) || mutant!("snap_bounds_nothing") {
+            return Ok(());
+        }
+
+        let bound = if mutant!("snap_frees_the_vote") { Default::default() } else { (self.epoch, log_end) };
+        ctx.base.standing.bound_acknowledgements(bound);
         Ok(())
     }
 
