@@ -193,7 +193,10 @@ impl Census {
             }
         }
 
-        self.first_reports = FirstReports::Complete;
+        // A voter that is still loading may have data. If it turns out to be empty, the others must be heard after all.
+        if self.awaits_first_reports() {
+            self.first_reports = FirstReports::NotAsked;
+        }
         self.judge_reports(cause, own, config, voters.quorum, now)
     }
 
