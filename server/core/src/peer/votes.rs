@@ -56,12 +56,14 @@ impl Peer {
             }
         }
         if let RoleState::Leading(leader) = &mut self.role
-            && (notification.state, notification.leader) == (PeerState::Looking, from)
+            && notification.state == PeerState::Looking
+            && (notification.leader == from || notification.zxid == Zxid::NONE)
             && !is_question(notification)
             && is_voter
         {
-            // A member that set its history aside keeps its epochs, so without a zxid its epoch claims nothing. A
-            // member that only asks a question still has its history, and does not name it.
+            // A member that set its history aside keeps its epochs, so without a zxid its epoch claims nothing. That
+            // holds also for a debtor, which names no candidate. A member that only asks a question still has its
+            // history, and does not name it.
             let claim = if notification.zxid == Zxid::NONE { 0 } else { notification.peer_epoch };
             leader.claims.insert(from, claim);
         }
