@@ -183,6 +183,12 @@ fn with_deleted_claims(old_data: [Lie; 3]) -> Fake {
     fake
 }
 
+/// A current server reports a kept history in both lists.
+fn keep_and_list(facts: &mut MemberFacts) {
+    keep(facts);
+    aside(facts, &format!("kept-{}", facts.my_id), true);
+}
+
 fn members_with_deleted_claims(fake: &Fake) -> Vec<u64> {
     fake.volumes.iter().filter(|(_, volume)| volume.is_deleted).map(|(id, _)| id.0).collect()
 }
@@ -201,7 +207,7 @@ fn cuts_and_quarantines_do_not_hold_up_the_rescue_of_deleted_claims() {
 
 #[test]
 fn a_kept_history_holds_up_only_the_rescue_of_its_own_claim() {
-    let mut fake = with_deleted_claims([|_| {}, |facts| aside(facts, "kept-2", true), |_| {}]);
+    let mut fake = with_deleted_claims([|_| {}, keep_and_list, |_| {}]);
 
     let status = fake.run(80).status;
 
@@ -217,7 +223,7 @@ fn a_kept_history_holds_up_only_the_rescue_of_its_own_claim() {
 
 #[test]
 fn a_quorum_gets_new_claims_even_if_all_members_have_kept_histories() {
-    let mut fake = with_deleted_claims([|facts| aside(facts, "kept-1", true); 3]);
+    let mut fake = with_deleted_claims([keep_and_list; 3]);
 
     fake.run(80);
 

@@ -188,13 +188,11 @@ fn a_restore_that_has_left_the_old_logs_names_them() {
 
 /// Three running members with one node. Each has its logs in the directory `logs` beside its data.
 fn ensemble_with_log_volumes(dir: &Path) -> Ensemble {
-    let mut ensemble = Ensemble::below(dir, 3);
+    let ensemble = Ensemble::below(dir, 3);
     for member in &ensemble.members {
         configure(member, &format!("dataLogDir={}", log_volume(member).display()));
     }
-    ensemble.start();
-    write_to_all(&ensemble);
-    ensemble
+    started_with_the_node(ensemble)
 }
 
 fn log_volume(member: &Member) -> PathBuf {
@@ -205,9 +203,11 @@ fn serves_the_node(member: &Member) -> bool {
     is_synced(member) && member.client().children("/").expect("children").contains(&"kept".to_owned())
 }
 
-fn write_to_all(ensemble: &Ensemble) {
+fn started_with_the_node(mut ensemble: Ensemble) -> Ensemble {
+    ensemble.start();
     ensemble.members[0].client().create("/kept", b"").expect("create");
     eventually("all members have the node", || ensemble.members.iter().all(serves_the_node));
+    ensemble
 }
 
 /// Fault: the member exited at each start, although the others served and had all its writes.
@@ -255,9 +255,7 @@ fn members_that_all_lack_their_log_volumes_wait_for_them() {
 #[test]
 fn a_killed_member_whose_logs_were_moved_needs_no_third_voter() {
     let dir = tempfile::tempdir().expect("directory");
-    let mut ensemble = Ensemble::below(dir.path(), 3);
-    ensemble.start();
-    write_to_all(&ensemble);
+    let mut ensemble = started_with_the_node(Ensemble::below(dir.path(), 3));
     ensemble.members[..2].iter_mut().for_each(Member::kill);
 
     let member = &mut ensemble.members[1];
@@ -277,9 +275,7 @@ fn a_killed_member_whose_logs_were_moved_needs_no_third_voter() {
 #[test]
 fn trust_replays_logs_that_begin_with_the_first_transaction_of_the_ensemble() {
     let dir = tempfile::tempdir().expect("directory");
-    let mut ensemble = Ensemble::below(dir.path(), 3);
-    ensemble.start();
-    write_to_all(&ensemble);
+    let mut ensemble = started_with_the_node(Ensemble::below(dir.path(), 3));
     ensemble.members.iter_mut().for_each(Member::kill);
 
     for member in &ensemble.members {

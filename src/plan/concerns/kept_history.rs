@@ -1,19 +1,14 @@
 //! Decides which old data may hold up the replacement of a deleted claim.
 
 use super::scene::Scene;
-use crate::observation::facts::set_aside;
 use crate::observation::view::Seat;
-
-/// The name of a history with acknowledged writes that the ensemble has lost begins with this.
-const KEPT_PREFIX: &str = "kept-";
 
 /// The first history of the member that has acknowledged writes which the ensemble has lost.
 ///
 /// Other old data is the usual trace of an election or a repair, and most members have some after a year. It ends with
 /// the deleted claim in any case, so the rescue does not wait for it.
 pub(crate) fn kept_history(seat: &Seat<'_>) -> Option<String> {
-    let items = set_aside(seat.facts()?);
-    items.into_iter().map(|item| item.name).find(|name| name.starts_with(KEPT_PREFIX))
+    seat.facts()?.kept_histories.as_ref()?.first().cloned()
 }
 
 /// The kept history that a user must discard before the member gets a new claim.

@@ -41,12 +41,6 @@ impl Peer {
             self.perform(parts, actions);
             return;
         }
-        if let RoleState::Leading(leader) = &mut self.role
-            && is_voter
-            && !is_question(notification)
-        {
-            leader.hear_vote(from, notification);
-        }
         if is_question(notification) {
             if self.base.members().seen.is_some() {
                 return;
@@ -56,16 +50,18 @@ impl Peer {
             }
         }
         if let RoleState::Leading(leader) = &mut self.role
-            && notification.state == PeerState::Looking
-            && (notification.leader == from || notification.zxid == Zxid::NONE)
-            && !is_question(notification)
             && is_voter
+            && !is_question(notification)
         {
+            leader.hear_vote(from, notification);
+
             // A member that set its history aside keeps its epochs, so without a zxid its epoch claims nothing. That
             // holds also for a debtor, which names no candidate. A member that only asks a question still has its
             // history, and does not name it.
-            let claim = if notification.zxid == Zxid::NONE { 0 } else { notification.peer_epoch };
-            leader.claims.insert(from, claim);
+            let has_no_history = notification.zxid == Zxid::NONE;
+            if notification.state == PeerState::Looking && (notification.leader == from || has_no_history) {
+                leader.claims.insert(from, if has_no_history { 0 } else { notification.peer_epoch });
+            }
         }
         let state = match &self.role {
             RoleState::Leading(_) => PeerState::Leading,
