@@ -1,6 +1,6 @@
 //! Functions and files stay short. Both rules are ratchets: see [`crate::ratchet`].
 //!
-//! Only code counts, so that nobody saves a line by leaving out a comment or the blank line between two paragraphs.
+//! Both tests count only lines of code. If an author adds a comment or a blank line, the measured length stays the same.
 
 use crate::ratchet;
 use crate::source::{self, Source, functions};

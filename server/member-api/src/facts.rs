@@ -90,7 +90,7 @@ pub struct MemberFacts<Id = i64> {
     /// Whether a person has said that its data counts in spite of a doubt.
     pub trusted: Option<bool>,
     /// What it had acknowledged, from the damage of its data until it has a leader's. After a resync it votes for a
-    /// candidate that has as much. None if it has no damage, or cannot know.
+    /// candidate that has as much. None if it lacks no data, or cannot know.
     pub promised: Option<Promised>,
     /// The directories in `dataDir` with histories that its leader never had. They may hold lost writes.
     pub kept_histories: Option<Vec<String>>,

@@ -35,7 +35,7 @@ fn has_data(directory: &str) -> bool {
     Path::new(directory).join("version-2").read_dir().is_ok_and(|mut files| files.next().is_some())
 }
 
-/// The form of `path` that both servers read alike.
+/// Writes `path` with the `\uXXXX` escapes of a properties file. The result is ASCII, so both servers read the same path.
 fn escaped(path: &str) -> String {
     path.chars()
         .map(|letter| match letter {

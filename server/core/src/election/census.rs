@@ -1,7 +1,12 @@
-//! What a member may do in an election if it may have acknowledged more than it has.
+//! Decides whether and for whom a member may vote if it may have acknowledged more transactions than it has.
 //!
-//! Each commit that has a copy left is with one of the other voters. So the member first hears them all, and then supports only the
-//! longest history.
+//! ZAB relies on each voter to refuse a candidate that lacks a transaction which the voter has acknowledged. A member with a
+//! new disk or a restored backup no longer knows what it has acknowledged. But if a committed transaction still exists, one
+//! of the other voters has it. So the member collects a report from each voter, which says where that voter's log ends. It
+//! then votes only for a candidate with the longest of those logs. This collection is the *census*.
+//!
+//! A *claim* is the epoch and the last zxid that a member may have acknowledged. A member *owes* a claim if it lacks that
+//! data, and votes only for candidates that have it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -38,13 +43,16 @@ pub(crate) enum Consent {
     Initialized,
 }
 
+/// How the member may take part in the election.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Part {
     /// The empty member votes as any other.
     Votes,
     /// No voter has more, and this is the highest claim.
     Confirms(Promised),
+    /// Another voter has more, so the member votes only for a candidate that has this much.
     Owes(Promised),
+    /// A voter that may have more is absent, or cannot say how much it has.
     Waits,
     /// The member is empty and has heard of no data, but a voter that may be running has yet to report.
     AwaitsReports,
@@ -249,6 +257,8 @@ impl Census {
         let with_data =
             || recent().map(|(voter, heard)| (*voter, heard.report)).filter(|(_, report)| report.has_data());
 
+        // `most` is the highest claim. If only a damaged or fenced voter has it, no candidate can satisfy this member, and
+        // the message for the user must name that voter.
         let most = with_data().map(|(_, report)| report.claim).fold(own, Ord::max);
         let has_candidate = most.1 == own.1
             || with_data().any(|(_, other)| other.kind == Kind::Whole && covers(other.claim, most));
@@ -267,6 +277,9 @@ impl Census {
 
         // Without `db.autocreate`, a person has allowed the empty history.
         let is_allowed = is_empty && (self.consent == Consent::Trusted || !config.autocreate);
+
+        // Each commit is on a quorum. So if each quorum includes an intact voter that has reported, the absent voters
+        // have no commit that the present ones lack.
         let has_commits =
             quorum.meets_every_quorum(present(|heard| heard.report.kind == Kind::Whole && !heard.went_back));
         let is_absent =

@@ -1,5 +1,8 @@
-//! A member that cannot rely on its own history asks the other voters for theirs, and says why it waits.
-//! [`crate::election::census`] decides.
+//! Runs the elections of a member that is empty or restored, and so may have acknowledged more than it has.
+//!
+//! The member asks the other voters where their logs end, and [`crate::election::census`] decides from their reports whether
+//! it may vote. This file sends the questions, applies that decision to the running election, and tells the user why the
+//! member waits. It also builds the report with which each member answers such a question.
 
 use std::sync::Arc;
 

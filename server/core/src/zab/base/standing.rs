@@ -83,16 +83,16 @@ impl Standing {
         self.ballot = ballot;
     }
 
-    /// An established leader has begun to send its snapshot, and has this epoch and this end of its log.
+    /// Notes the epoch and the last logged zxid of an established leader that has begun to send its snapshot.
     ///
-    /// A quorum of other voters has confirmed that leader, so its log has each commit that this member can have helped
-    /// to make. If the transfer breaks off, a candidate that has as much is safe. A restart forgets the bound, which
-    /// costs only a wait.
+    /// A member that has lost its data does not know what it has acknowledged. But a quorum of other voters has confirmed
+    /// this leader, so the leader's log has each committed transaction. If the transfer breaks off, the member can therefore
+    /// vote for any candidate that has this much. The bound is only in memory: after a restart, the member waits again.
     pub(crate) fn bound_acknowledgements(&mut self, leaders_log: Promised) {
         self.acknowledged_at_most = self.acknowledged_at_most.max(Some(leaders_log));
     }
 
-    /// The member has entered an epoch, and will acknowledge more than any earlier leader had.
+    /// Call it when the member enters an epoch. It then acknowledges new transactions, so the bound no longer holds.
     pub(super) const fn forget_acknowledgement_bound(&mut self) {
         self.acknowledged_at_most = None;
     }

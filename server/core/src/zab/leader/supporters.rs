@@ -1,6 +1,8 @@
-//! An elected member gives up as soon as the voters that can still join it are no quorum.
+//! Ends the role of an elected leader that can no longer gather a quorum of followers.
 //!
-//! While it leads, it takes no part in elections. So without this rule, the others could lack its vote until its timeout.
+//! A leader takes no part in elections, even before a quorum has synchronized with it. Suppose that C is down, B is elected,
+//! and the link from A to B breaks. A begins a new election, and needs B's vote. If B waited for its timeout, the ensemble
+//! would serve no client for `syncLimit`. So B returns to the election as soon as it sees A's new vote.
 
 use std::collections::BTreeSet;
 
@@ -40,7 +42,8 @@ impl Leader {
         }
         let Some(what) = self.loss_of_quorum(ctx) else { return Ok(()) };
 
-        // The voters may have left because they waited for a snapshot in vain. The next attempt must not end in the same way.
+        // The voters may have left because they waited for a snapshot that this leader could not send yet.
+        // The leader then loads its log again, so that it can send them a DIFF after the next election.
         self.reload_for_waiting(ctx);
         Err(RoleEnd::without_quorum(format!("the voters for a quorum have {what} in {:?}", self.phase)))
     }
