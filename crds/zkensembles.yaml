@@ -5575,6 +5575,14 @@ spec:
                 description: Voters that are synced with the leader, including the leader.
                 format: int32
                 type: integer
+              unprovisionedVoters:
+                description: >-
+                  Voters that a new ensemble begins without, because their PVCs have never had a
+                  volume.
+                items:
+                  format: int64
+                  type: integer
+                type: array
               version:
                 description: Version of all members, or the lowest and the highest version while they differ.
                 nullable: true
@@ -5594,6 +5602,38 @@ spec:
                     nullable: true
                     type: string
                 type: object
+              voteBounds:
+                description: |-
+                  The most that each starting voter can have acknowledged. A hint: a voter that starts on a new volume may elect any
+                  member that has this much.
+                items:
+                  description: Where the leader's log ended after all earlier processes of a voter had ended.
+                  properties:
+                    epoch:
+                      default: 0
+                      description: The leader's epoch.
+                      format: int64
+                      type: integer
+                    member:
+                      default: 0
+                      description: The id of the voter.
+                      format: int64
+                      type: integer
+                    restarts:
+                      default: 0
+                      description: How often the server had ended in that pod.
+                      format: int64
+                      type: integer
+                    uid:
+                      default: ""
+                      description: The UID of its pod.
+                      type: string
+                    zxid:
+                      default: ""
+                      description: The last transaction that the leader had proposed.
+                      type: string
+                  type: object
+                type: array
               zxid:
                 description: The leader's last committed zxid.
                 nullable: true

@@ -63,7 +63,7 @@ fn run(command: Command) -> anyhow::Result<Exit> {
         Command::Fence { ask, reason } => act(ask, &Act::Fence { reason }),
         Command::Unfence { ask } => act(ask, &Act::Unfence { reason: String::new() }),
         Command::Trust { ask } => act(ask, &Act::Trust {}),
-        Command::Initialize { ask } => act(ask, &Act::Initialize { beside: None }),
+        Command::Initialize { ask } => act(ask, &Act::Initialize { beside: None, without: Vec::new() }),
         Command::Resign { ask, successor } => act(ask, &Act::Resign { successor }),
         Command::Resync { ask, reason } => act(ask, &Act::Resync { reason }),
         Command::Reconfig { ask, add, remove, members, if_version } => {

@@ -61,7 +61,7 @@ pub use spec::{
 pub use status::{
     ConfigurationStatus, ElectionStatus, FileSystemStatus, HandoverStatus, LastCommit, LastRepair, LostPod,
     LostWrites, MemberStatus, NextCommand, Problem, RESTORING, RequestState, RequestStatus, RolloutStatus,
-    StorageClassesStatus, VolumesStatus, ZkEnsembleStatus,
+    StorageClassesStatus, VolumesStatus, VoteBound, ZkEnsembleStatus,
 };
 pub use surroundings::{DisruptionBudgetSpec, MetricsSpec, NetworkPolicySpec, Tenant};
 pub use words::{MemberState, Phase, RequestKind, Word};

@@ -103,6 +103,14 @@ pub struct ZkEnsembleStatus {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(with = "Vec<i64>")]
     pub given_up: Vec<u64>,
+    /// Voters that a new ensemble begins without, because their PVCs have never had a volume.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schemars(with = "Vec<i64>")]
+    pub unprovisioned_voters: Vec<u64>,
+    /// The most that each starting voter can have acknowledged. A hint: a voter that starts on a new volume may elect any
+    /// member that has this much.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub vote_bounds: Vec<VoteBound>,
     /// Pods on nodes that did not answer. A hint: if one still runs after its member has got a new volume, the operator fences it.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub lost_pods: Vec<LostPod>,
@@ -172,6 +180,24 @@ pub struct LastRepair {
     pub cause: String,
     /// When it found the fault.
     pub time: Time,
+}
+
+/// Where the leader's log ended after all earlier processes of a voter had ended.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
+#[serde(rename_all = "camelCase", default)]
+pub struct VoteBound {
+    /// The id of the voter.
+    #[schemars(with = "i64")]
+    pub member: u64,
+    /// The UID of its pod.
+    pub uid: String,
+    /// How often the server had ended in that pod.
+    #[schemars(with = "i64")]
+    pub restarts: u32,
+    /// The leader's epoch.
+    pub epoch: i64,
+    /// The last transaction that the leader had proposed.
+    pub zxid: String,
 }
 
 /// A pod on a node that did not answer.

@@ -50,19 +50,24 @@ pub(super) async fn restore(cluster: &Cluster, scope: &Scope, name: &str, file: 
     let open = || std::fs::File::open(file).with_context(|| format!("cannot read {}", file.display()));
     read_snapshot(open()?, file, &mut NullSink)
         .context("this is no whole, uncompressed snapshot: use a file of `kubectl zk export`")?;
+    let mut first_voter = format!("{name}-0");
     for left in (0..START_SECONDS).rev() {
         let ensemble =
             cluster.get(name).await.context("first create the ensemble with spec.bootstrap.file: true")?;
         let waits =
             !ensemble.has_begun() && ensemble.spec.bootstrap.as_ref().is_some_and(|bootstrap| bootstrap.file);
         ensure!(waits, "{name} waits for no file: create a new ensemble with spec.bootstrap.file: true");
-        if ensemble.status.as_ref().is_some_and(|status| status.restore.is_some()) {
+        if let Some(status) = ensemble.status.as_ref().filter(|status| status.restore.is_some()) {
+            let mut voters = status.members.iter().filter(|row| row.voter);
+            if let Some(row) = voters.find(|row| !status.unprovisioned_voters.contains(&row.id)) {
+                first_voter.clone_from(&row.name);
+            }
             break;
         }
         ensure!(left > 0, "the members of {name} have not started: see {}", hint(&ensemble, "status"));
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
-    let (_forward, port) = connect(cluster, scope, name, &format!("{name}-0")).await?;
+    let (_forward, port) = connect(cluster, scope, name, &first_voter).await?;
     port.seed(ReaderStream::with_capacity(tokio::fs::File::from_std(open()?), 256 << 10), Seed::default())
         .await?;
     println!(

@@ -26,7 +26,7 @@ pub struct Task {
     /// The name of the ensemble.
     pub ensemble: String,
     pub uid: String,
-    /// Host and admin port of each voter.
+    /// Host and admin port of each voter. A restore leaves out those that have never had a volume.
     pub members: Vec<(String, u16)>,
     /// Whether the admin ports have TLS.
     pub tls: bool,

@@ -1,6 +1,6 @@
 //! The steps that a plan may contain, each with a reason for the user.
 
-use zk_member_api::Zxid;
+use zk_member_api::{Promised, Zxid};
 
 use crate::layout::Names;
 use crate::membership::{MemberId, Membership};
@@ -37,8 +37,10 @@ pub enum Step {
     /// Ask a member to move its data aside and copy the leader's.
     Resync { member: MemberId, reason: String },
     /// Let a member without a history vote as if its history were empty. `beside` is the member whose data to keep, if
-    /// any member has data.
-    Initialize { member: MemberId, beside: Option<MemberId>, reason: String },
+    /// any member has data. It need not hear the voters in `without`, which have never had a volume.
+    Initialize { member: MemberId, beside: Option<MemberId>, without: Vec<MemberId>, reason: String },
+    /// Let a member with a new volume vote for each candidate whose log reaches `bound`.
+    BoundVote { member: MemberId, bound: Promised },
     /// Turn a fenced observer of the old ensemble into one of `members`, the `server.N` lines of configuration `version`.
     Promote { member: MemberId, members: String, version: Zxid },
     /// Delete the volumes of a member and its instance `uid`, so that the platform creates both again.
@@ -100,6 +102,7 @@ impl Step {
             Self::Trust { .. } => "trust",
             Self::Resync { .. } => "resync",
             Self::Initialize { .. } => "initialize",
+            Self::BoundVote { .. } => "bound_vote",
             Self::Promote { .. } => "promote",
             Self::Replace { .. } => "replace",
             Self::Move { .. } => "move",
@@ -125,6 +128,7 @@ impl Step {
             | Self::Trust { member, .. }
             | Self::Resync { member, .. }
             | Self::Initialize { member, .. }
+            | Self::BoundVote { member, .. }
             | Self::Promote { member, .. }
             | Self::Replace { member, .. }
             | Self::Move { member, .. }
@@ -160,6 +164,10 @@ impl Step {
             Self::Initialize { beside: Some(beside), reason, .. } => {
                 format!("let {pod} begin empty beside {}: {reason}", names.of(*beside))
             }
+            Self::BoundVote { bound, .. } => format!(
+                "let {pod} vote without data: it has acknowledged nothing after {} on its old volume",
+                bound.zxid
+            ),
             Self::Promote { .. } => format!("promote {pod}: no old voter runs"),
             Self::Replace { reason, .. } => format!("give {pod} a new volume: {reason}"),
             Self::Move { reason, .. } => format!("move {pod} to a new volume: {reason}"),

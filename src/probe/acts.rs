@@ -29,8 +29,12 @@ pub fn act_for(step: &Step) -> Option<(MemberId, Act)> {
         Step::Unfence { member, reason } => (*member, Act::Unfence { reason: reason.clone() }),
         Step::Trust { member, .. } => (*member, Act::Trust {}),
         Step::Resync { member, reason } => (*member, Act::Resync { reason: reason.clone() }),
-        Step::Initialize { member, beside, .. } => {
-            (*member, Act::Initialize { beside: beside.map(Into::into) })
+        Step::Initialize { member, beside, without, .. } => {
+            let without = without.iter().copied().map(Into::into).collect();
+            (*member, Act::Initialize { beside: beside.map(Into::into), without })
+        }
+        Step::BoundVote { member, bound } => {
+            (*member, Act::BoundVote { epoch: bound.epoch.try_into().ok()?, zxid: bound.zxid })
         }
         Step::Promote { member, members, version } => {
             (*member, Act::Promote { members: members.clone(), version: *version })
@@ -51,7 +55,8 @@ pub fn act_for(step: &Step) -> Option<(MemberId, Act)> {
 /// How long to wait for the result. The member continues its work even if the operator stops waiting.
 fn limit(act: &Act) -> Duration {
     match act {
-        Act::Initialize { beside: None }
+        Act::Initialize { beside: None, .. }
+        | Act::BoundVote { .. }
         | Act::Fence { .. }
         | Act::Unfence { .. }
         | Act::Trust { .. }
@@ -61,7 +66,7 @@ fn limit(act: &Act) -> Duration {
         | Act::Zone { .. } => Duration::from_secs(5),
         // These may take longer: a successor may have to catch up, a quorum has to log a change, a disk has to be
         // measured or cleared, or the member waits for others that are gone.
-        Act::Initialize { beside: Some(_) }
+        Act::Initialize { beside: Some(_), .. }
         | Act::Promote { .. }
         | Act::Resign { .. }
         | Act::Reconfig { .. }

@@ -17,6 +17,8 @@ use crate::random::Random;
 
 /// A zxid of an earlier ensemble.
 const OLD: i64 = (1 << 32) + 100;
+/// Ticks from the last fault until a new ensemble has its first leader. The members may each need a restart first.
+const TICKS_TO_BEGIN: u32 = 90;
 
 /// Leaves the volumes of an earlier ensemble with this configuration. Those of `holders` have its data.
 pub(crate) fn leave_data(fake: &mut Fake, earlier: Membership, holders: &[MemberId]) {
@@ -51,6 +53,18 @@ fn on_old_data(fake: &mut Fake, random: &mut Random) {
     leave_data(fake, earlier, &holders);
 }
 
+/// Keeps the pods of these voters from starting, before their claims have a volume.
+pub(crate) fn lose_zone(fake: &mut Fake, voters: &[MemberId]) {
+    const SIZE: u64 = 10 << 30;
+    fake.ensemble.metadata.creation_timestamp = Some(Time(fake.now));
+    fake.disks.unbound = voters.iter().copied().collect();
+    for id in fake.wanted().ids() {
+        let capacity = if voters.contains(&id) { 0 } else { SIZE };
+        fake.volumes
+            .insert(id, Volume { requested: SIZE, capacity, created_at: fake.now, ..Volume::default() });
+    }
+}
+
 /// An ensemble that is to begin in one of the four ways.
 pub(crate) fn new_ensemble(random: &mut Random) -> Fake {
     let mut fake = Fake::new(ensemble(random.pick(&[1, 3, 3, 5, 5, 7]), random.pick(&[0, 0, 1, 3])));
@@ -69,6 +83,12 @@ pub(crate) fn new_ensemble(random: &mut Random) -> Fake {
             fake.spec().bootstrap = Some(from_value(old).expect("a bootstrap"));
             (fake.origin.needed, fake.origin.old_voters, fake.epoch) = (OLD, OldVoters::Running, 1);
         }
+    }
+
+    let voters = Vec::from_iter(fake.wanted().voters);
+    if matches!(way, 0 | 2) && !fake.local && voters.len() > 1 && random.one_in(3) {
+        let minority: Vec<MemberId> = (0..voters.len() / 2).map(|_| random.pick(&voters)).collect();
+        lose_zone(&mut fake, &minority);
     }
     fake
 }
@@ -199,8 +219,20 @@ pub(crate) fn begin(mut fake: Fake, random: &mut Random) -> Fake {
             let unrestored = fake.ensemble.spec.restores() && !fake.origin.restored;
             assert_eq!(told, unrestored, "oracle: the status is wrong about the restore");
             fake.ensemble.metadata.annotations = None;
+            for id in std::mem::take(&mut fake.disks.unbound) {
+                fake.delete(id);
+            }
             return fake;
         }
+
+        // Only the loss of data can make a user necessary here.
+        let needs_nobody = !fake.origin.led && !fake.disks.unbound.is_empty();
+        assert!(
+            !needs_nobody || tick < rough + TICKS_TO_BEGIN,
+            "oracle: a quorum waits for voters that never had a volume: {}\n{}",
+            planned.summary,
+            fake.picture()
+        );
         fake.tick();
     }
     panic!("the ensemble does not begin: {}\n{:?}\n{}", fake.pass().summary, fake.origin, fake.picture());
@@ -244,7 +276,12 @@ fn all_voters_vote(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) -
         let empty = |id: &MemberId| {
             observed.members.get(id).and_then(|m| m.facts.as_ref()).is_some_and(|f| f.no_history)
         };
-        let step = |member| Step::Initialize { member, beside: Some(first), reason: reason.clone() };
+        let step = |member| Step::Initialize {
+            member,
+            beside: Some(first),
+            without: Vec::new(),
+            reason: reason.clone(),
+        };
         planned.steps = planned.membership.voters.iter().copied().filter(empty).map(step).collect();
     }
     planned
@@ -261,7 +298,17 @@ fn one_copy(fake: &Fake) -> bool {
 /// Whether a new ensemble can show a wrong decision.
 type Shows = fn(&Fake) -> bool;
 
-const MUTANTS: [(&str, Shows, Mutant); 11] = [
+const MUTANTS: [(&str, Shows, Mutant); 13] = [
+    (
+        "a claim without a volume may have data",
+        |f| !f.disks.unbound.is_empty(),
+        |e, o, now| misread(e, o, now, |o| o.volumes.values_mut().for_each(|volume| volume.capacity = 1)),
+    ),
+    (
+        "no claim has had a volume",
+        |f| !f.disks.unbound.is_empty() && f.ensemble.spec.replicas > 3 && f.disks.unbound.len() == 1,
+        |e, o, now| misread(e, o, now, |o| o.volumes.values_mut().for_each(|volume| volume.capacity = 0)),
+    ),
     (
         "a silent member counts as empty",
         |f| one_copy(f) && !f.local,

@@ -29,6 +29,7 @@ mod resync;
 mod rollout;
 mod rollout_mutants;
 mod scaling;
+mod second_failure;
 mod sessions;
 mod status;
 mod storage_class;

@@ -15,6 +15,7 @@ use crate::fake::{Fake, FakeMember, Quality, REFUSED, quorum_tls};
 use crate::neighbours::Neighbours;
 use crate::progress::heal_by_status;
 use crate::random::Random;
+use crate::second_failure;
 
 /// Ensembles walked in one run; `PLANNER_WALK_SEEDS` asks for more, from `PLANNER_WALK_FROM` on.
 pub(crate) const SEEDS: u64 = 10;
@@ -255,6 +256,7 @@ pub(crate) fn walk(seed: u64, prepare: impl FnOnce(&mut Fake)) -> usize {
         }
         fake.limit_memory(256 << 20);
         heal_by_status(&mut fake);
+        second_failure::strikes(&mut fake, seed);
         careless::errs(&mut fake, seed);
     }
     fake.log.len()

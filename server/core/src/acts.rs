@@ -38,11 +38,16 @@ pub enum Act {
     /// doubt, that counts until the member has served a write, or its process ends.
     Trust,
     /// Claim the empty history that this member has, as upstream's file `initialize` lets it. A new ensemble begins so.
-    /// Every voter must answer that it has no history either. The exception: a majority has lost its data, and a person
-    /// has decided that the copy of `beside` counts. Then no other voter may have more than that copy, and voters that
-    /// are gone need not answer. In that case, a member whose data cannot be used, or that is in a resync, first gives up what it
-    /// owes: it answers [`Done::GaveUp`], and a second request lets it vote.
-    Initialize { beside: Option<ServerId> },
+    /// Every voter must answer that it has no history either, except those in `without`: the operator knows that they have
+    /// never had a disk.
+    Initialize { without: Vec<ServerId> },
+    /// The same after a majority has lost its data, if a person has decided that the copy of this voter counts. No other
+    /// voter may have more than that copy, and voters that are gone need not answer. A member whose data cannot be used, or
+    /// that is in a resync, first gives up what it owes: it answers [`Done::GaveUp`], and a second request lets it vote.
+    InitializeBeside(ServerId),
+    /// Let a member with a new disk vote for each candidate that has this much. The operator has seen that the member
+    /// acknowledged nothing later on its old disk.
+    BoundVote(Promised),
     /// Set all data aside and begin again from a leader's snapshot. Only if the others are a quorum without this
     /// member.
     Resync { reason: Arc<str> },
@@ -100,6 +105,7 @@ pub enum Done {
     /// The member goes on with the intact part of its files.
     TrustedFiles(Trusted),
     Initialized,
+    VoteBounded,
     /// The member keeps its files, and goes on as with an empty disk.
     GaveUp,
     /// Not needed: the ensemble has this leader, which synchronizes this member.
@@ -145,7 +151,7 @@ pub enum Mark {
     Resync {
         since_ms: i64,
         reason: Arc<str>,
-        /// With damaged files: the most that the member may have acknowledged, if it knows that.
+        /// With damaged files or a fence: the most that the member may have acknowledged, if it knows that.
         owed: Option<Promised>,
     },
     /// When the disk is read next, all data is set aside as a kept history, and the member owes nothing.

@@ -156,6 +156,8 @@ pub enum PersistOp {
         current: Epoch,
         /// Contiguous from the image's zxid. Bound: the weight of the journal (`zab/learner/image.rs`).
         tail: Vec<(Zxid, Bytes)>,
+        /// Replaces the file `lineage` in the same step.
+        lineage: Arc<zk_jute::epochs::Lineage>,
     },
     /// After a load that has found damage: complete the logs up to their next gap, with this offer if it fits.
     Refill(Option<Box<Offer>>),

@@ -45,6 +45,8 @@ pub struct Facts {
     /// As in memory, which is as made durable (invariant 3).
     pub accepted_epoch: Epoch,
     pub current_epoch: Epoch,
+    /// Given to the log, and perhaps not durable yet. A leader has proposed nothing later.
+    pub zxid_appended: Zxid,
     /// Durable in our log.
     pub zxid_logged: Zxid,
     /// Known committed.

@@ -139,6 +139,23 @@ pub const ALL: &[(&str, &str)] = &[
         "a refill takes the first transaction of an epoch for the next one without a proof",
     ),
     ("epoch_not_entered", "a standalone server logs transactions of an epoch that it has not written down"),
+    (
+        "fenced_member_needs_a_leader",
+        "a fenced member begins no resync without a leader, so it gets no vote back",
+    ),
+    ("absent_voter_gets_init_limit", "an emptied member waits for an absent voter for the whole initLimit"),
+    (
+        "leader_gives_voters_sync_limit",
+        "an elected member waits syncLimit for a voter that needs a new election to join",
+    ),
+    (
+        "any_connected_voter_counts",
+        "an elected member waits initLimit for connected voters that cannot help it",
+    ),
+    (
+        "changed_snapshot_sent",
+        "a leader sends a snapshot that lacks its recorded fingerprint, if its log repairs the tree",
+    ),
     ("backlog_ends_role", "a leader that clients give too much to do gives up instead of holding them back"),
     ("persistent_watch_once", "a persistent watch is gone after its first event"),
     ("sync_without_quorum", "a leader that was replaced answers a sync"),

@@ -65,11 +65,12 @@ pub fn carry_out(host: &mut impl Host, op: &PersistOp) -> Result<Persisted, Stor
         PersistOp::WriteCurrentEpoch(epoch) => store.write_current_epoch(*epoch)?,
         PersistOp::Keep(what) => keep(store, what)?,
         PersistOp::Truncate { zxid } => store.truncate(*zxid)?,
-        PersistOp::InstallSnapshot { link, image, current, tail } => {
+        PersistOp::InstallSnapshot { link, image, current, tail, lineage } => {
             let log = tail.iter().map(|(_, body)| body.len() as u64).sum();
             let (transfer, zxid) = (link.map(|link| link.0), image.last_processed());
             let received = host.store().received_bytes(transfer, zxid);
             with_room(host, image, received, log, |store| {
+                store.stage_lineage(lineage)?;
                 store.install_received(received.and(transfer), &**image, zxid, tail, *current)
             })?;
         }

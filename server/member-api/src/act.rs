@@ -30,7 +30,13 @@ pub enum Act {
     Initialize {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         beside: Option<i64>,
+        /// Voters of a new ensemble that need not answer, because they have never had a disk. The others must be a quorum.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        without: Vec<i64>,
     },
+    /// Let a member with a new disk vote for each candidate whose log reaches this epoch and zxid, until the process ends.
+    /// The caller must know that the member has acknowledged nothing later.
+    BoundVote { epoch: u32, zxid: Zxid },
     /// Stop following another ensemble for good, and start again as one of these members. The member must be fenced.
     Promote {
         /// The `server.N=...` lines.
@@ -91,6 +97,7 @@ impl Act {
             Self::Unfence { .. } => "unfence",
             Self::Trust { .. } => "trust",
             Self::Initialize { .. } => "initialize",
+            Self::BoundVote { .. } => "bound_vote",
             Self::Promote { .. } => "promote",
             Self::Resign { .. } => "resign",
             Self::Resync { .. } => "resync",

@@ -33,6 +33,9 @@ pub struct MemberFacts<Id = i64> {
     pub current_epoch_disk: Option<i64>,
     /// What is wrong with the epoch files.
     pub epoch_files_error: Option<String>,
+    /// The last transaction that it gave to its log. A leader has proposed no later one. A server that does not report it
+    /// does not know the act `bound_vote` either.
+    pub zxid_appended: Option<Zxid>,
     /// The last transaction that is durable in the log.
     pub zxid_logged: Zxid,
     /// The last transaction that it knows to be committed.

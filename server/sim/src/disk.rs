@@ -35,6 +35,8 @@ pub struct DiskDamage {
     pub is_open: bool,
     /// A write of the accepted epoch has failed since the last load. Its file may be the only copy of an epoch that was never acknowledged.
     pub has_lone_epoch: bool,
+    /// A load has found the damage, so the member had to repair it.
+    pub was_found: bool,
     /// The member has read the damaged disk with success.
     pub is_loaded: bool,
     /// The damage is a wrong tree with valid checksums. The copy counts as lost until the member serves after a load.

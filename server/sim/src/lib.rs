@@ -16,6 +16,7 @@ pub mod net;
 pub mod node;
 pub mod options;
 pub mod oracle;
+pub mod outage;
 pub mod prng;
 pub mod run;
 pub mod scenario;

@@ -38,7 +38,8 @@ enum Command {
     Sweep {
         #[arg(long, default_value_t = 60)]
         seconds: u64,
-        /// First seed. From 1000000000000 on, an administrator backs members up, restores and empties them.
+        /// First seed. From 1000000000000 on, an administrator backs members up, restores and empties them. From
+        /// 2000000000000 on, members fail beside others that are down, and each outage has a time limit.
         #[arg(long, default_value_t = 0)]
         from: u64,
         /// Number of seeds at most.

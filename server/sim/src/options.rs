@@ -209,6 +209,12 @@ pub struct Options {
     pub rules: Rules,
 }
 
+/// Draws `initLimit` or `syncLimit` from values that public configurations have. ClickHouse's manual has 300 and 10, and
+/// an earlier one had an `initLimit` of 30,000.
+pub(crate) fn draw_limit(prng: &mut Prng) -> u64 {
+    *prng.pick(&[5, 5, 10, 10, 20, 60, 300, 2_000, 30_000]).unwrap_or(&10)
+}
+
 /// The numbers of voters and observers, whether the run has no faults, and whether its server is standalone.
 fn choose_ensemble(prng: &mut Prng) -> (u64, u64, bool, bool) {
     let voters = *prng.pick(&[1, 2, 3, 3, 3, 3, 3, 4, 5, 5, 7]).unwrap_or(&3);
@@ -304,6 +310,13 @@ impl Options {
             self.session_timeout_ms = 1500;
         }
         self.damage &= !self.faults.is_empty();
+
+        // The time for the recovery stays the same, so no wait in it may depend on these limits.
+        let mut prng = Prng::new(self.seed, "limits");
+        if prng.chance(300) {
+            self.init_limit = self.init_limit.max(draw_limit(&mut prng));
+            self.sync_limit = self.sync_limit.max(draw_limit(&mut prng));
+        }
         self.slowed()
     }
 

@@ -255,14 +255,22 @@ fn judge_quiet(world: &mut World) {
     }
 }
 
-/// The offline check finds every data directory in order that no damage has struck.
+/// The offline check finds every data directory in order, also that of a member which has healed. Damage in a file that no start
+/// reads is left to the scrub, which does not run here.
 fn judge_disks(world: &mut World) {
     let mut config = zk_store::StoreConfig::new(DATA_DIR);
     config.autocreate = false;
-    for id in world.options.machines().filter(|id| !world.node(*id).damage.struck).collect::<Vec<_>>() {
+    for id in world.options.machines() {
+        let damage = &world.node(id).damage;
+        if damage.struck && !damage.was_found {
+            continue;
+        }
+
         let fault = match zk_store::check::check_dir(&world.node(id).disk, &config) {
             Ok(report) if report.is_usable() => continue,
             Ok(report) => format!("{:?}", report.problems),
+            // The member has loaded its files since, so the unreadable sector is in a log that it no longer needs.
+            Err(zk_store::StoreError::Io { .. }) if damage.is_loaded => continue,
             Err(error) => error.to_string(),
         };
         world.oracles.check(Err(Violation::new("OfflineCheck", format!("{id}: {fault}"))));

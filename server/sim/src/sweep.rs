@@ -10,12 +10,14 @@ use crate::world::Counters;
 
 /// From this seed on, a run is one of [`crate::admin`].
 pub const ADMIN_SEEDS: u64 = 1_000_000_000_000;
+/// From this seed on, a run is one of [`crate::outage`].
+pub const OUTAGE_SEEDS: u64 = 2_000_000_000_000;
 
 pub fn play_seed(seed: u64, keep_trace: bool) -> Report {
-    if seed < ADMIN_SEEDS {
-        run(Options::swarm(seed), keep_trace)
-    } else {
-        crate::admin::run(seed, keep_trace)
+    match seed {
+        ..ADMIN_SEEDS => run(Options::swarm(seed), keep_trace),
+        ADMIN_SEEDS..OUTAGE_SEEDS => crate::admin::run(seed, keep_trace),
+        OUTAGE_SEEDS.. => crate::outage::run(seed, keep_trace),
     }
 }
 

@@ -233,7 +233,13 @@ impl Acts {
             Act::Fence { reason } => CoreAct::Fence { reason: reason.into() },
             Act::Unfence { .. } => CoreAct::Unfence,
             Act::Trust {} => CoreAct::Trust,
-            Act::Initialize { beside } => CoreAct::Initialize { beside: beside.map(ServerId) },
+            Act::Initialize { beside: Some(beside), .. } => CoreAct::InitializeBeside(ServerId(beside)),
+            Act::Initialize { beside: None, without } => {
+                CoreAct::Initialize { without: without.into_iter().map(ServerId).collect() }
+            }
+            Act::BoundVote { epoch, zxid } => {
+                CoreAct::BoundVote((zk_jute::Epoch::new(epoch), zk_jute::Zxid(zxid.0)))
+            }
         };
         Ok(answer(self.tell_core(act).await?))
     }
@@ -334,6 +340,7 @@ pub(crate) fn answer(done: Done) -> Value {
             json!({ "trusted": true, "last_zxid": last.to_string(), "gives_up": gives_up, "kept": kept })
         }
         Done::Initialized => json!({ "initialized": true }),
+        Done::VoteBounded => json!({ "bounded": true }),
         Done::GaveUp => json!({ "initialized": false, "set_aside": true }),
         Done::Resyncing => json!({ "resyncing": true }),
         Done::Resigned { successor } => json!({ "resigned": true, "successor": successor.0 }),

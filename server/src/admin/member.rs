@@ -74,6 +74,7 @@ pub(super) fn member_facts(admin: &Admin, facts: &Facts) -> MemberFacts {
         accepted_epoch_disk: epochs.accepted.map(i64::from),
         current_epoch_disk: epochs.current.map(i64::from),
         epoch_files_error: epochs.error,
+        zxid_appended: Some(Zxid(facts.zxid_appended.0)),
         zxid_logged: Zxid(facts.zxid_logged.0),
         zxid_committed: Zxid(facts.zxid_committed.0),
         zxid_applied: Zxid(facts.zxid_applied.0),

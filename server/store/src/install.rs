@@ -29,7 +29,7 @@ use crate::error::StoreError;
 use crate::files;
 use crate::log::draft::LogDraft;
 use crate::log::reader::zxid_of;
-use crate::names::{self, COMMITTED, CURRENT_EPOCH, INSTALLING, LINEAGE};
+use crate::names::{self, COMMITTED, CURRENT_EPOCH, INSTALLING, STAGED_LINEAGE};
 use crate::record::promises::Stage;
 use crate::repair::Repair;
 use crate::snapshot::reader::{NullSink, load_within};
@@ -172,7 +172,8 @@ impl<D: Disk> Store<D> {
         if files::exists(&self.disk, &tmp)? {
             files::rename(&self.disk, &tmp, &path)?;
         }
-        self.remove_marks(&[COMMITTED, LINEAGE])?;
+        self.remove_marks(&[COMMITTED])?;
+        self.install_staged_lineage()?;
         self.notes.removed(COMMITTED);
         self.replace_logs(log)?;
         for snapshot in files::list_snapshots(&self.disk, &self.layout)? {
@@ -183,6 +184,8 @@ impl<D: Disk> Store<D> {
         }
         files::sync_dir(&self.disk, &self.layout.snap_dir)?;
         files::remove_durably(&self.disk, &self.layout.in_snap_dir(INSTALLING))?;
+        // Best effort: the next installation overwrites it.
+        let _ = self.disk.remove(&self.layout.in_snap_dir(STAGED_LINEAGE));
         self.snapshots.installed(path);
         self.beginning.history_written();
         self.beginning.drop_initialize(&self.disk, &self.layout)

@@ -31,6 +31,8 @@ pub(crate) const PROMISES: &str = "promises";
 pub(crate) const PROMISES_COPY: &str = "promises-copy";
 /// The table of epochs, the floors and the fingerprints of snapshots; see [`crate::record::lineage`].
 pub(crate) const LINEAGE: &str = "lineage";
+/// The `lineage` of a snapshot that is being installed.
+pub(crate) const STAGED_LINEAGE: &str = "lineage.staged";
 /// Takes the place of the bit "copy" in the record, which `forceSync=no` does not have.
 pub(crate) const COPIED: &str = "copied";
 /// Describes the old data in its directory; see [`crate::aside::manifest`].

@@ -39,6 +39,7 @@ fn event_reason(step: &Step) -> &'static str {
         Step::Trust { .. } => "MemberTrusted",
         Step::Resync { .. } => "MemberResyncing",
         Step::Initialize { .. } => "MemberInitialized",
+        Step::BoundVote { .. } => "MemberMayVote",
         Step::Promote { .. } => "MemberPromoted",
         Step::Replace { .. } => "MemberReplaced",
         Step::Move { .. } => "MemberMoving",

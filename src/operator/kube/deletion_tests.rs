@@ -85,6 +85,7 @@ async fn a_deployment_of_another_owner_stays_although_its_pod_looks_like_an_agen
         server_image: zk_plan::ServerImage::default(),
         layout: Layout::Cluster { namespace: "n".to_owned(), domain: "d".to_owned() },
         members: Membership::default(),
+        unprovisioned: Vec::new(),
         record: None,
         hints: None,
         secure: false,

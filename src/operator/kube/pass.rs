@@ -376,6 +376,7 @@ fn blueprint<'a>(ensemble: &'a ZkEnsemble, plan: &Plan, seen: &Seen) -> Blueprin
         server_image,
         layout,
         members,
+        unprovisioned: plan.status.unprovisioned_voters.iter().copied().map(MemberId).collect(),
         record,
         hints: seen.observed.membership.is_some().then(|| lasting_hints(&plan.status)),
         secure,

@@ -12,7 +12,7 @@ use super::scene::Scene;
 use super::turn::{Concern, Turn};
 use super::{
     deleted_claims, fencing, hibernation, lead, nodes, recovery, relocation, repair, replace, resync,
-    scaling, storage, storage_class,
+    scaling, storage, storage_class, vote_bound,
 };
 use crate::step::Step;
 
@@ -20,10 +20,11 @@ use crate::step::Step;
 type Ask = fn(&Scene<'_>) -> Turn;
 
 /// All concerns, the most urgent first.
-const AGENDA: [(Concern, Ask); 19] = [
+const AGENDA: [(Concern, Ask); 20] = [
     (Concern::Bootstrap, |scene| scene.rollout.turn(Concern::Bootstrap)),
     (Concern::Hibernation, hibernation::decide),
     (Concern::LostMembers, |scene| scene.rollout.turn(Concern::LostMembers)),
+    (Concern::VoteBound, vote_bound::decide),
     (Concern::Recovery, recovery::decide),
     (Concern::Fencing, fencing::decide),
     (Concern::Resync, resync::under_way),

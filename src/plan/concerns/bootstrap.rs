@@ -16,8 +16,8 @@ use super::requests::survivor;
 use crate::layout::Layout;
 use crate::membership::{MemberId, Membership};
 use crate::observation::facts::MemberFacts;
-use crate::observation::observed::Observed;
-use crate::observation::view::{Seat, View};
+use crate::observation::observed::{Observed, Volume};
+use crate::observation::view::{Seat, Standing, View};
 use crate::step::Step;
 use crate::template::objects::{DATA_CLAIM, LOG_CLAIM};
 
@@ -25,6 +25,9 @@ use crate::template::objects::{DATA_CLAIM, LOG_CLAIM};
 pub(crate) type Next = Result<Vec<Step>, String>;
 
 const EMPTY: &str = "the ensemble is new, and no member has data";
+
+/// Seconds for which a new PVC may take to bind. It could bind to an existing volume with data, as on a node with local disks.
+const BINDING_SECONDS: i64 = 30;
 
 /// An ensemble that has not begun.
 pub(crate) struct Bootstrap<'a> {
@@ -45,6 +48,33 @@ fn has_data(seat: &Seat<'_>) -> bool {
         || past(seat) == Some(Past::History) && seat.facts().is_some_and(|facts| facts.zxid_logged > Zxid(0))
 }
 
+/// The voters that a new ensemble begins without, as when one zone takes no pods. Their PVCs have never had a volume, so they
+/// have no data. The list is empty unless the other voters are a quorum.
+pub(crate) fn unprovisioned_voters(
+    ensemble: &ZkEnsemble,
+    view: &View<'_>,
+    observed: &Observed,
+    now: Timestamp,
+) -> Vec<MemberId> {
+    let Some(created) = &ensemble.metadata.creation_timestamp else { return Vec::new() };
+    if observed.membership.is_some() || observed.migrates(ensemble) {
+        return Vec::new();
+    }
+
+    // An older PVC is from a user, and may wait for the copy of a VolumeSnapshot.
+    let is_unbound = |claim: &Volume| {
+        let age = now.duration_since(claim.created_at).as_secs();
+        claim.capacity == 0 && claim.created_at >= created.0 && age >= BINDING_SECONDS
+    };
+    let unprovisioned = view.ids(|seat| {
+        let has_claim = observed.volumes.contains_key(&seat.id);
+        seat.voter && seat.facts().is_none() && has_claim && observed.volumes_of(seat.id).all(is_unbound)
+    });
+
+    let leaves_quorum = view.membership.voters.len() - unprovisioned.len() >= view.membership.quorum();
+    if leaves_quorum { unprovisioned } else { Vec::new() }
+}
+
 impl Bootstrap<'_> {
     pub(crate) fn next(&self) -> Next {
         if let Some(directories) = &self.observed.stored {
@@ -53,13 +83,17 @@ impl Bootstrap<'_> {
         if let Some(step) = self.begun().or_else(|| self.left_behind()) {
             return Ok(vec![step]);
         }
-        if let Some(seat) =
-            self.view.seats.iter().find(|seat| self.may_have_data(seat) && past(seat).is_none())
-        {
-            return Err(format!("{seat} has yet to answer"));
+
+        let without = unprovisioned_voters(self.ensemble, self.view, self.observed, self.now);
+        let is_awaited = |seat: &&Seat<'_>| {
+            self.may_have_data(seat) && past(seat).is_none() && !without.contains(&seat.id)
+        };
+        if let Some(seat) = self.view.seats.iter().find(is_awaited) {
+            return Err(self.waits_for(seat));
         }
+
         if self.observed.first_members.is_some() {
-            return self.initialize();
+            return self.initialize(without);
         }
         if self.view.seats.iter().any(|seat| self.may_have_data(seat) && past(seat) == Some(Past::Open)) {
             return Err("members read their data".to_owned());
@@ -75,6 +109,19 @@ impl Bootstrap<'_> {
             begun: false,
             reason: EMPTY.to_owned(),
         }])
+    }
+
+    /// Why the ensemble waits for a member, and what ends the wait if its pod cannot start.
+    fn waits_for(&self, seat: &Seat<'_>) -> String {
+        let has_volume = self.observed.volumes_of(seat.id).any(|volume| volume.capacity > 0);
+        let is_stuck = seat.standing == Standing::Dead
+            && seat
+                .observed
+                .is_some_and(|pod| self.now.duration_since(pod.created_at).as_secs() >= BINDING_SECONDS);
+        if has_volume && is_stuck {
+            return format!("{seat} has yet to answer, and its volume may have data: make its pod start");
+        }
+        format!("{seat} has yet to answer")
     }
 
     /// The decision from the names of the directories with a history, those of former members included.
@@ -164,23 +211,34 @@ impl Bootstrap<'_> {
         told.version == Zxid(0) && told.voters != self.view.membership.voters
     }
 
-    /// Gives votes to the recorded members. In a restore, only as many get one that they are a quorum with the first
+    /// Gives votes to the recorded members. In a restore, only as many get one that they are a quorum with the restored
     /// voter and never without it.
-    fn initialize(&self) -> Next {
+    fn initialize(&self, without: Vec<MemberId>) -> Next {
         let (restores, members) = (self.ensemble.spec.restores(), &self.view.membership);
         let holders: Vec<MemberId> =
             self.view.all().filter(|seat| has_data(seat)).map(|seat| seat.id).collect();
-        let (beside, count, reason) = match holders[..] {
+        let voting =
+            self.voters().filter(|seat| past(seat).is_some_and(|past| past != Past::Nothing)).count();
+
+        let (beside, count, without, reason) = match holders[..] {
             [] if restores => return Err("the first voter waits for the data of spec.bootstrap".to_owned()),
-            [] => (None, members.voters.len(), EMPTY),
-            [first] if restores && members.voters.first() == Some(&first) => {
-                (Some(first), members.quorum(), "that member has the restored data")
+            [] => (None, members.voters.len(), without, EMPTY),
+            // Beside a member with data, a server does not need to hear every voter.
+            [restored] if restores && members.voters.contains(&restored) => {
+                let missing_votes = members.quorum().saturating_sub(voting);
+                (Some(restored), missing_votes, Vec::new(), "that member has the restored data")
             }
             _ => return Err(self.minority()),
         };
-        let empty = self.voters().take(count).filter(|seat| past(seat) == Some(Past::Nothing));
+
+        let empty = self.voters().filter(|seat| past(seat) == Some(Past::Nothing)).take(count);
         let steps: Vec<Step> = empty
-            .map(|seat| Step::Initialize { member: seat.id, beside, reason: reason.to_owned() })
+            .map(|seat| Step::Initialize {
+                member: seat.id,
+                beside,
+                without: without.clone(),
+                reason: reason.to_owned(),
+            })
             .collect();
         if steps.is_empty() { Err("the voters elect their first leader".to_owned()) } else { Ok(steps) }
     }

@@ -27,3 +27,4 @@ mod sessions;
 pub(crate) mod storage;
 pub(crate) mod storage_class;
 pub(crate) mod turn;
+pub(crate) mod vote_bound;

@@ -26,6 +26,7 @@ use crate::observation::loss::Loss;
 use crate::observation::observed::Process;
 use crate::observation::view::{Leadership, Seat};
 use crate::step::Step;
+use crate::template::objects::{CONFIG_DIR, CONTAINER};
 
 /// Seconds for which DNS may keep the address of a deleted pod, as on GKE and AKS.
 const DNS_SECONDS: i64 = 30;
@@ -173,7 +174,13 @@ fn begin_empty(scene: &Scene<'_>, voters: &[&Seat<'_>], survivor: MemberId) -> R
             .or_else(|| scene.view.lost(scene.ensemble))
             .map_or_else(|| more.to_owned(), |lost| format!("{more}; {lost}"))
     })?;
-    Ok(Step::Initialize { member: lost.id, beside: Some(survivor), reason: REASON.to_owned() }.into())
+    Ok(Step::Initialize {
+        member: lost.id,
+        beside: Some(survivor),
+        without: Vec::new(),
+        reason: REASON.to_owned(),
+    }
+    .into())
 }
 
 /// Voters that vote with an empty history since there last was a leader, according to their answers or the last status.
@@ -218,11 +225,42 @@ pub(crate) fn lost_majority(scene: &Scene<'_>) -> Option<Vec<MemberId>> {
     let voters = || scene.view.seats.iter().filter(|seat| seat.voter);
     let is_lost = |seat: &&Seat<'_>| {
         let lacks_data = seat.unusable() || seat.facts().is_some_and(|facts| facts.no_history);
-        seat.lacks_volume() || awaits_resync(seat) || lacks_data && !is_covered(scene, seat)
+        seat.lacks_volume() || (lacks_data || awaits_resync(seat)) && !is_covered(scene, seat)
     };
     let lost: Vec<MemberId> = voters().filter(is_lost).map(|seat| seat.id).collect();
     let is_minority = voters().count() - lost.len() < scene.view.membership.quorum();
     (scene.observed.membership.is_some() && is_minority).then_some(lost)
+}
+
+/// The command that ends an outage without the deletion of a volume, if `recover` would delete one.
+///
+/// A has a new volume, B has data, and the node of C is off. A waits, because A and C may have committed a write that B lacks.
+/// With `trust`, A gives that write up and elects B. C keeps its volume, and sets such a write aside when it returns.
+pub(crate) fn trust_command(scene: &Scene<'_>) -> Option<String> {
+    let voters = || scene.view.seats.iter().filter(|seat| seat.voter);
+    let is_requested = matches!(requests::recover(scene.ensemble, scene.now), Some(Ok(_)));
+    if is_requested || !voters().any(Seat::lacks_volume) {
+        return None;
+    }
+
+    let is_waiting = |seat: &&Seat<'_>| {
+        seat.facts().is_some_and(|facts| facts.no_history && !facts.fenced && facts.data_error.is_none())
+            && !is_covered(scene, seat)
+    };
+    let can_vote = |seat: &&Seat<'_>| {
+        seat.facts().is_some_and(|facts| votes(facts) || facts.no_history && is_covered(scene, seat))
+    };
+    let quorum = scene.view.membership.quorum();
+    let missing_votes = quorum.saturating_sub(voters().filter(can_vote).count());
+    let has_candidate =
+        voters().filter_map(Seat::facts).any(|facts| votes(facts) && history(facts).is_some());
+    if !has_candidate || missing_votes == 0 || voters().filter(is_waiting).count() < missing_votes {
+        return None;
+    }
+
+    let pod = voters().find(is_waiting)?;
+    let kubectl = scene.ensemble.in_namespace("kubectl");
+    Some(format!("{kubectl} exec {pod} -c {CONTAINER} -- zk-server trust {CONFIG_DIR}/zoo.cfg"))
 }
 
 /// The voter with the newest data, of those that answer.
@@ -250,7 +288,16 @@ pub(crate) fn advice(scene: &Scene<'_>) -> Option<String> {
     let lost = lost_majority(scene)?;
     let (zk, name) = (scene.ensemble.plugin(), scene.ensemble.name());
     let way = match newest(scene) {
-        Some(id) => format!("if their volumes are gone for good, run `{}`", scene.command("recover", id)),
+        Some(id) => {
+            let recover =
+                format!("if their volumes are gone for good, run `{}`", scene.command("recover", id));
+            match trust_command(scene) {
+                Some(trust) => format!(
+                    "to go on without their last writes and keep all volumes, run `{trust}`; {recover}"
+                ),
+                None => recover,
+            }
+        }
         None if lost.len() < scene.view.membership.voters.len() => {
             "bring back the other voters, which may still have theirs".to_owned()
         }

@@ -10,7 +10,7 @@
 //! operator that starts in the middle knows the purpose of the fence, and whether a reported resync came after it.
 
 use zk_crd::{RequestKind, RequestState, ResyncPolicy};
-use zk_member_api::ResyncPhase;
+use zk_member_api::{Promised, ResyncPhase};
 
 use super::gate::{self, Closed};
 use super::handover::leader_first;
@@ -18,6 +18,7 @@ use super::reconfigure::change_part;
 use super::requests;
 use super::scene::Scene;
 use super::turn::Turn;
+use super::vote_bound;
 use crate::membership::MemberId;
 use crate::observation::facts::{MemberFacts, RESYNC_FENCE, fenced_for_resync, has_faulty_files, in_resync};
 use crate::observation::history::Trouble;
@@ -79,6 +80,9 @@ fn go_on(scene: &Scene<'_>, seat: &Seat<'_>, facts: &MemberFacts) -> Turn {
     let latest = facts.resync.as_ref();
     let latest = latest.filter(|resync| fenced.is_none_or(|fenced| since(resync.decided_ms_ago) >= fenced));
     match (latest.map(|resync| resync.phase), latest) {
+        (None, _) if fenced.is_some() && keeps_its_vote(scene, seat) => {
+            start(scene, id, "no leader can be elected without its vote")
+        }
         (None, _) if fenced.is_some() => match gate::right_leader(scene)
             .and_then(|()| if needs_majority(scene, seat) { gate::confirmed_leader(scene) } else { Ok(()) })
             .and_then(|()| gate::quorum_stands(scene, id, scene.view.membership.quorum()))
@@ -236,21 +240,33 @@ pub(crate) fn automatic(scene: &Scene<'_>, id: MemberId) -> Turn {
     }
 }
 
-/// Whether an ensemble without a leader gains a vote from the resync of a damaged voter. That voter then votes for another
-/// that has all that it acknowledged, and copies its data.
+/// Whether an ensemble without a leader gains a vote from the resync of a voter that is damaged, or fenced for its resync. That
+/// voter then votes for another that has all that it acknowledged, and copies its data.
 pub(crate) fn keeps_its_vote(scene: &Scene<'_>, seat: &Seat<'_>) -> bool {
     let voters = scene.view.seats.iter().filter(|other| other.voter).filter_map(Seat::facts);
     let votes = voters.filter(|facts| has_data(facts) || facts.promised.is_some() && in_resync(facts));
     seat.voter
-        && seat.unusable()
+        && (seat.unusable() || fenced_claim(seat).is_some())
         && matches!(scene.view.leadership, Leadership::None)
         && votes.count() < scene.view.membership.quorum()
         && is_covered(scene, seat)
 }
 
-/// Whether another voter has all that this one acknowledged before its files were damaged.
+/// The end of the log of an intact member that is fenced for its resync. None for an older server, which would forget it in
+/// that resync.
+fn fenced_claim(seat: &Seat<'_>) -> Option<Promised> {
+    let facts = seat.facts()?;
+    let is_intact = !facts.no_history && facts.data_error.is_none();
+    let keeps_claim = facts.zxid_appended.is_some();
+    (fenced_for_resync(facts).is_some() && is_intact && keeps_claim)
+        .then_some(Promised { epoch: facts.current_epoch, zxid: facts.zxid_logged })
+}
+
+/// Whether another voter has all that this one acknowledged before it lost the use of its data.
 pub(crate) fn is_covered(scene: &Scene<'_>, seat: &Seat<'_>) -> bool {
-    let Some(promised) = seat.facts().and_then(|facts| facts.promised) else { return false };
+    let claim =
+        vote_bound::unsent(scene, seat).or_else(|| seat.facts()?.promised).or_else(|| fenced_claim(seat));
+    let Some(promised) = claim else { return false };
     let covers = |facts: &MemberFacts| {
         let has = (facts.current_epoch, facts.zxid_logged);
         // The same zxid ends the same history, whatever the epochs are.

@@ -11,6 +11,8 @@ pub enum Concern {
     Hibernation,
     /// Members that are down are started again. That cannot reduce the number of members that serve.
     LostMembers,
+    /// There is no leader, and a voter with a new volume can safely help to elect one.
+    VoteBound,
     /// A majority lost its data, and a user chose the member whose data to keep.
     Recovery,
     /// Members are fenced and unfenced on request.
@@ -50,6 +52,7 @@ impl Concern {
             Self::Bootstrap => "the first start",
             Self::Hibernation => "the hibernation",
             Self::LostMembers => "the members that are down",
+            Self::VoteBound => "the vote of a member with a new volume",
             Self::Recovery => "the recovery",
             Self::Fencing => "a fence",
             Self::Resync | Self::Divergence => "a resync",

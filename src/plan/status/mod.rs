@@ -31,7 +31,7 @@ use self::conditions::set_conditions;
 use crate::concerns::agenda::Decision;
 use crate::concerns::scene::Scene;
 use crate::concerns::turn::Concern;
-use crate::concerns::{handover, recovery, reload, storage, storage_class};
+use crate::concerns::{bootstrap, handover, recovery, reload, storage, storage_class, vote_bound};
 use crate::membership::Membership;
 use crate::observation::facts::{MemberFacts, in_resync};
 use crate::observation::loss::Loss;
@@ -87,6 +87,11 @@ pub(crate) fn status(scene: &Scene<'_>, decision: &Decision, steps: &[Step]) -> 
         quorum_secret: stage_progress::remember(ensemble, observed, |revision| view.knows(revision)),
         begun_empty: recovery::remember(scene, steps),
         given_up: recovery::given_up(scene),
+        unprovisioned_voters: bootstrap::unprovisioned_voters(ensemble, view, observed, now)
+            .into_iter()
+            .map(|id| id.0)
+            .collect(),
+        vote_bounds: vote_bound::remember(scene),
         requests: requests::status(scene, decision),
         last_requests: BTreeMap::new(),
         refusal: None,

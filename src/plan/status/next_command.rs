@@ -168,6 +168,13 @@ impl Advisor<'_> {
         if voters.any(|seat| seat.standing == Standing::Missing || seat.is_awaited()) {
             return None;
         }
+        if let Some(command) = recovery::trust_command(scene) {
+            let purpose = format!(
+                "If you cannot wait for the other voters, give up any writes that {} lacks. This deletes no volume",
+                scene.pod(newest)
+            );
+            return Some(NextCommand { purpose, command });
+        }
         if recovery::lost_majority(scene).is_some() {
             let purpose = format!(
                 "If you cannot bring their data back, give up any writes that {} lacks",

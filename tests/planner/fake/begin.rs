@@ -44,7 +44,9 @@ impl Fake {
     pub(super) fn begin(&mut self, step: &Step) {
         match step {
             Step::Record { members, begun, .. } => self.record(members, *begun),
-            Step::Initialize { member, beside, .. } => {
+            Step::Initialize { member, beside, without, .. } => {
+                let never_ran = without.iter().all(|id| self.disks.unbound.contains(id));
+                assert!(never_ran, "oracle: {step:?}: a voter with a volume is not asked");
                 match beside {
                     Some(beside) => {
                         assert!(self.members[beside].store.has_data(), "oracle: {step:?}: it has no data")
@@ -130,11 +132,17 @@ impl Fake {
         equal[usize::try_from(self.epoch).unwrap_or(0) % equal.len()]
     }
 
-    /// The agent gives the first voter its data when all voters are recorded and empty.
+    /// The agent gives the first voter its data when all voters are recorded and empty. It leaves out those that the status
+    /// names as unprovisioned.
     pub(super) fn restore(&mut self) {
-        let Some(members) = self.origin.first_members.clone().filter(|_| !self.origin.restored) else {
+        let Some(mut members) = self.origin.first_members.clone().filter(|_| !self.origin.restored) else {
             return;
         };
+        let left_out = self.ensemble.status.iter().flat_map(|status| &status.unprovisioned_voters);
+        for id in left_out {
+            members.voters.remove(&MemberId(*id));
+        }
+
         let waits =
             |id| self.members.get(id).is_some_and(|m| m.state == State::Looking && m.store.no_history);
         let read = self.origin.sources.iter().map(|zxid| (*zxid, Ok(Some((1, Zxid(*zxid)))))).collect();

@@ -19,6 +19,8 @@ pub(crate) struct Disks {
     pub(crate) are_local: bool,
     /// The lost nodes that are declared to be off.
     pub(crate) nodes_off: std::collections::BTreeSet<String>,
+    /// The members whose claims get no volume, as in a zone that takes no pods.
+    pub(crate) unbound: std::collections::BTreeSet<MemberId>,
     /// A storage class that does not exist.
     pub(crate) missing_class: Option<String>,
     /// Members measure their disks only every so many ticks.
@@ -47,6 +49,9 @@ impl Fake {
             self.members.entry(id).and_modify(|member| member.store.disk_low = false);
         }
         for (id, volume) in &mut self.volumes {
+            if disks.unbound.contains(id) {
+                continue;
+            }
             let member = self.members.get_mut(id);
             let is_resized = disks.ticks.is_multiple_of(disks.resized_every.max(1));
             let needs_pod = disks.grow_offline && volume.grows();

@@ -38,7 +38,8 @@ impl Fake {
         self.uids += 1;
         self.remove_pod(id);
         let store = self.shelf.remove(&id).unwrap_or(Store { no_history: true, ..Store::default() });
-        let cannot_start = store.stranded || store.unmountable || self.has_missing_class(id);
+        let lacks_volume = self.has_missing_class(id) || self.disks.unbound.contains(&id);
+        let cannot_start = store.stranded || store.unmountable || lacks_volume;
         let member = FakeMember {
             uid: self.uids,
             boot: self.uids,
@@ -64,6 +65,7 @@ impl Fake {
             settings: Reloaded::default(),
             refuses: false,
             leaving: false,
+            vote_bound: None,
             lie: None,
         };
         self.members.insert(id, member);
@@ -74,6 +76,7 @@ impl Fake {
         if let Some(member) = self.members.get_mut(&id)
             && !matches!(member.state, State::Terminating(_))
             && !member.store.stranded
+            && !self.disks.unbound.contains(&id)
         {
             (member.state, member.oom_killed_at) = (State::Dead(ticks), None);
             member.restarts += 1;
@@ -209,6 +212,8 @@ impl Fake {
         self.joined.extend(synced.map(|member| member.revision.clone()));
         if self.leader.is_some() {
             self.zxid += 3;
+            let synced = self.members.iter().filter(|(_, member)| member.state == State::Synced);
+            self.acknowledged.extend(synced.map(|(id, _)| (*id, self.zxid)));
         }
     }
 
@@ -235,7 +240,11 @@ impl Fake {
             && member.state == State::Looking
         {
             // The fence goes with the data that it was for.
-            let (resync, promised) = (Some((ResyncPhase::Syncing, decided)), member.store.promised);
+            let resync = Some((ResyncPhase::Syncing, decided));
+            let keeps_claim = self.compares && member.store.has_data() && !member.store.unusable;
+            let zxid = Zxid(self.acknowledged.get(&id).copied().unwrap_or_default());
+            let claim = Promised { epoch: zxid.epoch(), zxid };
+            let promised = member.store.promised.or(keeps_claim.then_some(claim));
             member.store = Store { no_history: true, resync, promised, ..Store::default() };
             (member.epoch_files_error, member.rotten) = (None, false);
             member.old_faults = std::mem::take(&mut member.faults);
@@ -265,6 +274,7 @@ impl Fake {
             (State::Dead(0), _) => {
                 self.uids += 1;
                 member.boot = self.uids;
+                member.vote_bound = None;
                 member.state = State::Booting(2);
             }
             (State::Dead(left), _) => member.state = State::Dead(left - 1),
@@ -303,7 +313,9 @@ impl Fake {
         let candidates = circles.max_by_key(Vec::len).unwrap_or_default();
         let owes = |id: &&MemberId| {
             let member = self.members.get(*id).filter(|m| m.state == State::Looking && m.store.no_history);
-            member.and_then(|m| m.store.promised).is_some_and(|promised| self.covers(promised))
+            member
+                .and_then(|m| m.store.promised.or(m.vote_bound))
+                .is_some_and(|promised| self.covers(promised))
         };
         let debtors: Vec<MemberId> = membership.voters.iter().filter(owes).copied().collect();
         if candidates.is_empty() || candidates.len() + debtors.len() < membership.quorum() {
@@ -333,6 +345,7 @@ impl FakeMember {
     /// The member takes part from now on. Without data it gets the leader's. With data it keeps that, right or wrong.
     fn synchronize(&mut self, data: u64) {
         (self.state, self.store.until, self.store.promised) = (State::Synced, None, None);
+        self.vote_bound = None;
         if self.store.no_history || self.store.empty {
             (self.store.data, self.store.no_history, self.store.empty) = (data, false, false);
             (self.lag, self.store.is_copy) = (30, data != 0);

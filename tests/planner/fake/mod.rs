@@ -161,6 +161,8 @@ pub(crate) struct FakeMember {
     pub(crate) leaving: bool,
     /// The zone that it gives to clients. None for a server that gives none.
     pub(crate) zone: Option<String>,
+    /// What the operator has told this process that it may have acknowledged.
+    pub(crate) vote_bound: Option<Promised>,
     /// Falsifies the facts that it reports.
     pub(crate) lie: Option<fn(&mut MemberFacts)>,
 }
@@ -247,6 +249,8 @@ pub(crate) struct Fake {
     pub(crate) finished: BTreeSet<String>,
     /// Ticks until the backup agent has made its last copy.
     pub(crate) last_copy: u32,
+    /// The last transaction that each member has acknowledged, on any volume.
+    acknowledged: BTreeMap<MemberId, i64>,
     /// When each pod was deleted that may still run.
     deleted_by_force: Vec<Timestamp>,
     election: u32,
@@ -324,6 +328,7 @@ impl Fake {
             met_resyncs: BTreeSet::new(),
             finished: BTreeSet::new(),
             last_copy: 0,
+            acknowledged: BTreeMap::new(),
             deleted_by_force: Vec::new(),
             election: 0,
             uids: 0,

@@ -38,6 +38,15 @@ impl Fake {
             ["zk", "recover", "zoo", pod] => {
                 self.annotate(RECOVER, &format!("{}@{}", id(pod), self.now + Duration::from_secs(3600)));
             }
+            ["exec", pod, "-c", "zookeeper", "--", "zk-server", "trust", "/etc/zookeeper/zoo.cfg"] => {
+                let member = self.member(id(pod));
+                assert!(member.store.no_history, "only a member that waits needs `trust`");
+                // A member in a resync takes its old files back.
+                member.store.empty = member.store.resync.take().is_none();
+                member.store.no_history = false;
+                member.store.promised = None;
+                member.vote_bound = None;
+            }
             ["zk", "unfence", "zoo"] | ["annotate", "zke", "zoo", "zkensemble.dev/fence-"] => {
                 self.annotate(FENCE, "[]")
             }

@@ -2,6 +2,7 @@
 //! `restarts`.
 
 use zk_crd::{FENCE, RECOVER, REPLACE, RESYNC};
+use zk_member_api::Promised;
 use zk_plan::{Change, MemberId, Membership, ResyncPhase, Revision, Step, Zxid};
 
 use super::{Fake, State, Store};
@@ -34,6 +35,7 @@ impl Fake {
             }
             Step::Resync { member, .. } => self.resync(*member),
             Step::Initialize { member, beside: Some(beside), .. } => self.initialize(*member, *beside),
+            Step::BoundVote { member, bound } => self.bound_vote(*member, *bound),
             Step::Replace { member, uid, .. } => self.replace(*member, uid),
             Step::Move { member, .. } => self.relocate(*member),
             Step::Record { .. } | Step::Initialize { beside: None, .. } | Step::Promote { .. } => {
@@ -50,6 +52,19 @@ impl Fake {
             Step::Zone { member, zone } => self.member(member.0).zone = Some(zone.clone()),
             Step::Expand { member, bytes, .. } => self.expand(*member, *bytes),
         }
+    }
+
+    fn bound_vote(&mut self, id: MemberId, bound: Promised) {
+        let acknowledged = self.acknowledged.get(&id).copied().unwrap_or_default();
+        assert!(
+            bound.zxid.0 >= acknowledged,
+            "member {id} may elect a member that lacks a write which it has acknowledged:\n{}",
+            self.picture()
+        );
+
+        let member = self.member(id.0);
+        assert!(member.store.no_history && member.store.resync.is_none(), "only a new volume takes a bound");
+        member.vote_bound = Some(bound);
     }
 
     /// The volume of a member goes with its pod.
@@ -312,8 +327,13 @@ impl Fake {
                 self.check_source(id, leader);
             }
         } else {
-            let is_covered = store.unusable && store.promised.is_some_and(|promised| self.covers(promised));
-            let has_holder = self.members.values().any(|m| m.store.has_data() && !m.store.unusable);
+            let is_covered = if store.unusable {
+                store.promised.is_some_and(|promised| self.covers(promised))
+            } else {
+                self.compares && store.fenced.is_some()
+            };
+            let has_holder =
+                self.members.iter().any(|(other, m)| *other != id && m.store.has_data() && !m.store.unusable);
             assert!(
                 is_covered && has_holder,
                 "member {id} gives up the only copy of a write:\n{}",

@@ -83,7 +83,7 @@ pub struct PeerConfig {
     pub election_max_ms: u64,
     pub election_finalize_ms: u64,
     /// `leader.maxTimeToWaitForEpoch`, milliseconds: how long a leader waits for a quorum to introduce itself; initLimit if that
-    /// is less, and syncLimit with `None`.
+    /// is less, and a tick with `None`.
     pub epoch_wait_ms: Option<u64>,
     /// `leaderServes`: a member that leads takes in clients.
     pub leader_serves: bool,
@@ -123,6 +123,9 @@ impl PeerConfig {
     ///
     /// Users raise `initLimit` to hours, so that no transfer is ever cut. That must not lengthen an outage.
     pub(crate) fn absent_voter_timeout_ms(&self) -> u64 {
+        if crate::mutants::mutant!("absent_voter_gets_init_limit") {
+            return self.init_limit * self.tick_ms;
+        }
         self.init_limit.min(ABSENT_VOTER_TICKS_MAX) * self.tick_ms
     }
 

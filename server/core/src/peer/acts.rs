@@ -2,17 +2,18 @@
 
 use std::sync::Arc;
 
-use zk_jute::damage::Trusted;
+use zk_jute::damage::{Promised, Trusted};
 use zk_jute::election::Notification;
 use zk_jute::{ServerId, Zxid};
 
 use super::inquiry::{Finding, Inquiry};
 use super::pending_act::{PendingAct, Step};
-use super::{CtxParts, Peer, RoleState, Unusable};
+use super::{CtxParts, Peer, RoleState};
 use crate::acts::{Act, ActId, Done, Mark, NOT_REPLACEABLE, Refusal};
 use crate::effect::{Effect, IoId, PersistOp};
 use crate::election::census::{Cause, Consent};
 use crate::input::DiskError;
+use crate::mutants::mutant;
 use crate::role::Role;
 use crate::time::Instant;
 use crate::zab::base::Ballot;
@@ -62,15 +63,18 @@ impl Peer {
             }
             Act::Unfence => self.mark(parts, Mark::Unfence),
             Act::Trust => self.trust(parts),
-            Act::Initialize { beside: Some(_) } if self.must_give_up() => self.inquire(parts),
-            Act::Initialize { .. } if self.unusable().is_some() => {
+            Act::BoundVote(bound) => self.bound_vote(parts, bound),
+            Act::InitializeBeside(_) if self.must_give_up() => self.inquire(parts),
+            Act::Initialize { .. } | Act::InitializeBeside(_) if self.unusable().is_some() => {
                 self.finish_act(
                     parts,
                     refused("this member has data, which cannot be used: do what its log says"),
                 );
             }
-            Act::Initialize { .. } if self.base.standing.no_history() => self.inquire(parts),
-            Act::Initialize { .. } => {
+            Act::Initialize { .. } | Act::InitializeBeside(_) if self.base.standing.no_history() => {
+                self.inquire(parts)
+            }
+            Act::Initialize { .. } | Act::InitializeBeside(_) => {
                 let end = self.base.journal.durable();
                 // The operator asked twice, and nothing was written meanwhile.
                 let result = match end {
@@ -129,6 +133,17 @@ impl Peer {
             false => refused("the data of this member is in no doubt"),
         };
         self.finish_act(parts, result);
+    }
+
+    fn bound_vote(&mut self, parts: &mut CtxParts<'_>, bound: Promised) {
+        // A member in a resync has had data on this disk, so it may have acknowledged more than the operator saw.
+        if !self.base.standing.is_blank() || self.base.resync.is_some() || self.unusable().is_some() {
+            return self.finish_act(parts, refused("the disk of this member is not new"));
+        }
+
+        self.base.standing.lower_acknowledgement_bound(bound);
+        self.finish_act(parts, Ok(Done::VoteBounded));
+        self.reconsider(parts);
     }
 
     pub(super) fn act_trusted(&mut self, parts: &mut CtxParts<'_>, result: Result<Trusted, String>) {
@@ -281,7 +296,7 @@ impl Peer {
                     self.role = RoleState::AwaitingDisk;
                 }
             }
-            Act::Initialize { .. } => {
+            Act::Initialize { .. } | Act::InitializeBeside(_) => {
                 let done = if self.must_give_up() { Done::GaveUp } else { Done::Initialized };
                 self.finish_act(parts, Ok(done));
                 self.census.consent = Consent::Initialized;
@@ -301,6 +316,7 @@ impl Peer {
             | Act::Snapshot
             | Act::BeginSnapshot
             | Act::Trust
+            | Act::BoundVote(_)
             | Act::Lead => {}
         }
     }
@@ -423,11 +439,11 @@ impl Peer {
         let (quorum, now) = (self.base.quorum(), parts.now);
         let (finding, mark) = match act {
             Act::Resync { reason } => {
-                let owed = self.unusable().and_then(Unusable::promised);
+                let owed = self.idle_claim();
                 let mark = Mark::Resync { since_ms: now.wall_ms, reason: reason.clone(), owed };
                 (self.finding_for_resync(now.mono), mark)
             }
-            Act::Initialize { beside: Some(beside) } => {
+            Act::InitializeBeside(beside) => {
                 let mark = if self.must_give_up() {
                     Mark::GiveUp { since_ms: now.wall_ms }
                 } else {
@@ -435,7 +451,10 @@ impl Peer {
                 };
                 (inquiry.may_begin_beside(*beside, quorum, now.mono), mark)
             }
-            _ => (inquiry.may_initialize(quorum, now.mono), Mark::Initialize),
+            Act::Initialize { without } => {
+                (inquiry.may_initialize(without, quorum, now.mono), Mark::Initialize)
+            }
+            _ => return,
         };
         match finding {
             None => return,
@@ -446,6 +465,19 @@ impl Peer {
         self.broadcast_proposal(parts);
     }
 
+    /// What this member has acknowledged, if it knows that and takes no part in the ensemble. A resync then costs no vote,
+    /// and gives the member its vote back.
+    pub(super) fn idle_claim(&self) -> Option<Promised> {
+        let is_intact = self.base.standing.ballot() == Ballot::Own && self.cause().is_none();
+        match &self.role {
+            RoleState::Unusable(unusable) => unusable.promised(),
+            RoleState::Fenced if is_intact && !mutant!("fenced_member_needs_a_leader") => {
+                Some(self.shown_claim())
+            }
+            _ => None,
+        }
+    }
+
     /// Whether the answers so far let this member set its files aside. `None` while it needs more answers.
     fn finding_for_resync(&mut self, now: Instant) -> Option<Finding> {
         let Step::Asking(inquiry) = &self.acting.as_ref()?.step else { return None };
@@ -454,10 +486,9 @@ impl Peer {
             return Some(Finding::Finished(refused(MEMBERS_CHANGE)));
         }
         let quorum = self.base.quorum();
-        let is_covered = self.unusable().is_some_and(|unusable| {
-            unusable.promised().is_some_and(|owed| {
-                inquiry.finds_history(owed, quorum) || inquiry.finds_commits(unusable.committed, quorum)
-            })
+        let is_covered = self.idle_claim().is_some_and(|claim| {
+            inquiry.finds_history(claim, quorum)
+                || self.unusable().is_some_and(|unusable| inquiry.finds_commits(unusable.committed, quorum))
         });
         if !is_covered {
             return inquiry.may_resync(quorum, now);

@@ -30,6 +30,7 @@ impl Peer {
             leader: self.leader(),
             accepted_epoch: base.epochs().accepted,
             current_epoch: base.epochs().current,
+            zxid_appended: base.journal.appended(),
             zxid_logged: if base.standing.no_history() { Zxid::NONE } else { base.journal.durable() },
             zxid_committed: base.journal.committed(),
             zxid_applied: base.journal.applied().min(base.journal.committed()),

@@ -98,8 +98,13 @@ impl Inquiry {
     }
 
     /// Whether this member may claim an empty history; `None`: not known yet. Every voter must have answered that it
-    /// has none.
-    pub(super) fn may_initialize(&self, quorum: &QuorumVerifier, now: Instant) -> Option<Finding> {
+    /// has none, except those in `without`.
+    pub(super) fn may_initialize(
+        &self,
+        without: &[ServerId],
+        quorum: &QuorumVerifier,
+        now: Instant,
+    ) -> Option<Finding> {
         if let Some(led) = self.known_leader() {
             return Some(led);
         }
@@ -115,7 +120,12 @@ impl Inquiry {
                 refused(format!("server {sid} has data that it does not vote with: do what its log says"))
             });
         }
-        let silent = self.silent(quorum);
+
+        let mut silent = self.silent(quorum);
+        let others = quorum.voters().into_iter().filter(|voter| !without.contains(voter));
+        if quorum.is_quorum(others) {
+            silent.retain(|voter| !without.contains(voter));
+        }
         if silent.is_empty() {
             return Some(Finding::Allowed);
         }

@@ -55,7 +55,13 @@ impl Peer {
             image.end_sessions(zxid);
         }
         image.advance_to(zxid);
-        let install = PersistOp::InstallSnapshot { link: None, image, current: epochs.1, tail: Vec::new() };
+        let install = PersistOp::InstallSnapshot {
+            link: None,
+            image,
+            current: epochs.1,
+            tail: Vec::new(),
+            lineage: Default::default(),
+        };
         Ok(self.base.io.submit(install, parts.out))
     }
 }

@@ -284,6 +284,7 @@ impl Peer {
         let role = if self.base.is_observer() { Role::Observing } else { Role::Following };
         self.role_changed(parts.out, role, self.base.epochs().current);
         self.waiting.refuse_all(parts.out);
+        self.withdraw_newer_history(parts, outcome.vote);
         self.learn_attempts += 1;
         let mut ctx = parts.ctx(&mut self.base);
         let learner = Learner::start(&mut ctx, outcome.vote, leader, self.learn_attempts);

@@ -23,9 +23,9 @@ use crate::zab::base::{Ballot, Base};
 
 const NO_HISTORY: &str = "this member has no data and db.autocreate is false, so it cannot vote until it has copied the data of a \
     leader. If the ensemble is new, start all members and run `zk-server initialize zoo.cfg` on each. Otherwise start the \
-    members that have data, and if too few are left, run `zk-server trust` here. On Kubernetes, the operator does that";
-const SNAP_INTERRUPTED: &str = "this member has no data, and has lost its leader during the copy. It votes only for a voter that has all \
-    that this leader had logged. Start the other voters. If they are lost, run `zk-server trust` here to give those writes up";
+    members that have data, and if too few are left, run `zk-server trust` here. On Kubernetes, follow `kubectl zk status`";
+const BOUNDED: &str = "this member has no data, so it votes only for a voter that has all that it may have acknowledged. Start \
+    the other voters. If they are lost, run `zk-server trust` here to give those writes up";
 const SET_ASIDE: &str = "this member has set its data aside, and waits for a voter that has all its writes. Start the other \
     voters. If they are lost, run `zk-server trust` here: the member then takes back the intact part of its data";
 
@@ -191,7 +191,7 @@ impl Peer {
             None if self.takes_files_back(parts) => return,
             None if !self.base.standing.no_history() || self.base.is_observer() => None,
             None if self.base.resync.is_some() => Some(VoteWait::without_timeout(SET_ASIDE)),
-            None if self.base.standing.owed().is_some() => Some(VoteWait::without_timeout(SNAP_INTERRUPTED)),
+            None if self.base.standing.owed().is_some() => Some(VoteWait::without_timeout(BOUNDED)),
             None => Some(VoteWait::without_timeout(NO_HISTORY)),
         };
 

@@ -183,6 +183,21 @@ impl Peer {
         }
     }
 
+    /// Tells a leader that this member has set a history of a newer epoch aside. A leader of commit ab3fe5c or earlier refuses
+    /// such a member until it names itself without a zxid, which a debtor does in no vote.
+    pub(super) fn withdraw_newer_history(&self, parts: &mut CtxParts<'_>, leaders_vote: Vote) {
+        let owed_epoch = self.base.standing.recorded_debt().map(|(epoch, _)| i64::from(epoch.get()));
+        let was_refused = self.failed_attempts.among(&self.base.members().committed) > 0;
+        if !was_refused || owed_epoch.is_none_or(|owed| owed <= leaders_vote.peer_epoch) {
+            return;
+        }
+
+        // The first round is no news to a leader that counts its supporters.
+        let (leader, round, state) = (self.base.my_id(), Round::NONE.next(), PeerState::Looking);
+        let withdrawal = Vote { leader, zxid: Zxid::NONE, peer_epoch: 0, round, state, version: 2 };
+        self.send_vote(parts, leaders_vote.leader, withdrawal, state);
+    }
+
     /// Asks a voter for its state; see [`super::inquiry`].
     pub(super) fn ask(&self, parts: &mut CtxParts<'_>, to: ServerId) {
         self.send_without_vote(parts, to, PeerState::Looking);

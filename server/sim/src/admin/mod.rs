@@ -1,5 +1,6 @@
 //! The administrator of an ensemble on hosts. It backs members up, stops them, changes their files, and starts them in any order and at any
-//! distance. It reads each refusal, and runs the command that the refusal names. `promise.rs` has the oracles.
+//! distance. It reads each refusal, and runs the command that the refusal names. `promise.rs` has the oracles for that. The usual
+//! ones run before the change of the files, and again when all members have settled.
 
 mod files;
 mod plan;
@@ -9,6 +10,7 @@ use std::collections::BTreeSet;
 
 use zk_core::acts::Act;
 use zk_core::effect::HaltReason;
+use zk_core::facts::Facts;
 use zk_core::input::Input;
 use zk_executor::Host;
 
@@ -29,15 +31,15 @@ use crate::world::{World, reconfig};
 
 type Step<T = ()> = Result<T, Violation>;
 
-/// `initLimit` in these runs.
-const INIT_LIMIT: Nanos = 2_000 * MS;
+/// The longest wait for an absent voter: ten ticks, whatever `initLimit` says.
+const TEN_TICKS: Nanos = 2_000 * MS;
 /// How long the administrator waits for service before it reads the messages.
-const PATIENCE: Nanos = 4 * INIT_LIMIT;
+const PATIENCE: Nanos = 4 * TEN_TICKS;
 
 /// Plays one seed.
 pub fn run(seed: u64, keep_trace: bool) -> Report {
     run_with(plan::options(seed), keep_trace, |world| {
-        (world.supervised, world.oracles.are_off) = (false, true);
+        world.supervised = false;
         let mut prng = Prng::new(world.options.seed, "administrator");
         let plan = Plan::draw(&world.options, &mut prng);
         let result = Admin { world, prng, acked: BTreeSet::new(), writes: 0 }.play(&plan);
@@ -77,6 +79,8 @@ impl Admin<'_> {
             self.begin_demotion(voter);
         }
         self.stop(&all, plan.stop);
+
+        self.world.oracles.are_off = true;
         for ((id, change), volume) in all.iter().zip(&plan.changes).zip(&volumes) {
             self.change(*id, *change, if *change == Change::RollBack { volume } else { &backup });
         }
@@ -87,6 +91,11 @@ impl Admin<'_> {
         self.live()?;
         plan.gone.into_iter().for_each(|id| self.world.boot(id));
         self.follow_advice(&all)?;
+
+        // From here on there is one history again.
+        self.resume_oracles();
+        self.live()?;
+
         // A later resync deletes what the server takes for spare.
         for id in all.iter().chain(&all).filter(|_| plan.resyncs) {
             self.world.ask(*id, Act::Resync { reason: "routine".into() });
@@ -94,6 +103,21 @@ impl Admin<'_> {
             self.follow_advice(&all)?;
         }
         story.judge_copies(self.world)
+    }
+
+    fn resume_oracles(&mut self) {
+        let is_idle = |facts: Facts| facts.zxid_appended == facts.zxid_logged;
+        self.pass(PATIENCE, |world| {
+            world.settled().is_ok() && world.up().into_iter().filter_map(|id| world.facts(id)).all(is_idle)
+        });
+
+        let leader = self.world.leaders().first().and_then(|id| self.world.node(*id).proc.as_ref());
+        let Some(leader) = leader else { return };
+        let facts = leader.peer.facts();
+        let sessions = leader.shared.tree.read().sessions().map(|(session, _)| session).collect();
+
+        let members = self.world.up();
+        self.world.oracles.begin_anew(&members, &facts, sessions);
     }
 
     fn change(&mut self, id: i64, change: Change, backup: &Backup) {
@@ -116,12 +140,12 @@ impl Admin<'_> {
         self.world.settled().map_err(|why| Violation::new("HealthyMembersServe", why))
     }
 
-    /// A client of the leader. It has a session, unless that takes longer than `initLimit`.
+    /// A client of the leader. It has a session, unless that takes longer than ten ticks.
     fn connect(&mut self) -> usize {
         let client = self.world.add_client();
         self.world.clients[client].scripted = true;
         self.world.client_connects(client, self.world.leaders().first().copied());
-        self.pass(INIT_LIMIT, |world| world.clients[client].link == Link::Up);
+        self.pass(TEN_TICKS, |world| world.clients[client].link == Link::Up);
         client
     }
 
@@ -151,7 +175,7 @@ impl Admin<'_> {
         self.settle()?;
         let client = self.connect();
         for _ in 0..self.prng.between(1, 4) {
-            if self.pass(INIT_LIMIT, |world| world.clients[client].link == Link::Up) {
+            if self.pass(TEN_TICKS, |world| world.clients[client].link == Link::Up) {
                 self.writes += 1;
                 let (path, number) =
                     (format!("/write-{}-", self.writes), self.world.history.operations().len());
@@ -159,7 +183,7 @@ impl Admin<'_> {
                 let succeeded = |world: &World| {
                     matches!(world.history.operations()[number].outcome, Answer::Answered { err: 0, .. })
                 };
-                if self.pass(INIT_LIMIT, succeeded) {
+                if self.pass(TEN_TICKS, succeeded) {
                     self.acked.insert(path);
                 }
             }
@@ -305,7 +329,7 @@ impl Admin<'_> {
         if is_up && text.contains("`zk-server resync`") {
             let done = self.world.counters.acts;
             self.world.ask(id, Act::Resync { reason: "as the message says".into() });
-            if self.pass(INIT_LIMIT, |world| world.counters.acts > done) {
+            if self.pass(TEN_TICKS, |world| world.counters.acts > done) {
                 return;
             }
         }

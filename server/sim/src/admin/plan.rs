@@ -5,7 +5,7 @@ use zk_core::config::{OnUnusable, Rules};
 use super::files::Change;
 use crate::clock::{MS, Nanos};
 use crate::net::Delays;
-use crate::options::Options;
+use crate::options::{Options, draw_limit};
 use crate::prng::Prng;
 use crate::scenario::start::plain;
 
@@ -64,6 +64,8 @@ pub(super) fn options(seed: u64) -> Options {
         disk_most: prng.between(1, 10) * MS,
         finalize_ms: one_of(prng, &[50, 200]),
         prealloc: 1024,
+        init_limit: draw_limit(prng).max(10),
+        sync_limit: draw_limit(prng),
         ..plain(voters)
     }
 }

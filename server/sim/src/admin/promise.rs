@@ -67,14 +67,14 @@ impl Story<'_> {
         let is_new = outcome.is_empty && plan.change_of(leader) == Change::Empty;
         let outvotes = is_new && plan.second_strike.is_none() && reachable().any(Change::leaves_data);
         require(!outvotes, "EmptyMembersOutvoteNone", "an emptied member leads beside one with data")?;
-        let init_limit = options.init_limit * options.tick_ms * MS;
+        let absent_voter_wait = options.init_limit.min(10) * options.tick_ms * MS;
         // A change of the members needs a quorum of the old voters, and one of the new ones.
         let quorum_without = |left: Option<i64>| {
             let voters = options.voters as usize - usize::from(left.is_some());
             outcome.early.iter().filter(|(id, _)| Some(*id) != left).nth(voters / 2).map_or(0, |(_, at)| *at)
         };
         let quorum_at = quorum_without(None).max(quorum_without(plan.demoted));
-        let has_waited = outcome.leader.is_none() || elected_at >= quorum_at + init_limit;
+        let has_waited = outcome.leader.is_none() || elected_at >= quorum_at + absent_voter_wait;
         let has_kept =
             world.nodes.iter().any(|node| node.disk.paths().iter().any(|path| path.contains("/kept-")));
         match plan.intent {

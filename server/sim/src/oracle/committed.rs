@@ -15,6 +15,8 @@ use super::violation::Violation;
 /// The one history.
 #[derive(Debug, Default)]
 pub struct Committed {
+    /// The history up to here is taken as given, because an administrator has chosen it.
+    given: Zxid,
     history: Vec<Entry>,
     /// What each leader proposed: zxid -> hash and leader.
     proposed: BTreeMap<Zxid, (u64, i64)>,
@@ -31,6 +33,11 @@ impl Committed {
     /// Nothing yet, in an ensemble with these voters.
     pub fn new(voters: Vec<i64>) -> Self {
         Self { voters, ..Self::default() }
+    }
+
+    /// A history that goes on after `given`.
+    pub fn after(given: Zxid, voters: Vec<i64>) -> Self {
+        Self { given, voters, ..Self::default() }
     }
 
     /// The members as the last committed reconfiguration left them; `None` before the first.
@@ -56,7 +63,7 @@ impl Committed {
 
     /// The last committed transaction.
     pub fn last(&self) -> Zxid {
-        self.history.last().map_or(Zxid::ZERO, |entry| entry.zxid)
+        self.history.last().map_or(self.given, |entry| entry.zxid)
     }
 
     /// The whole history, in order.
@@ -137,7 +144,7 @@ impl Committed {
     /// An image that `node` starts from must hold committed transactions only.
     pub fn check_base(&self, node: i64, reached: Zxid, ledger: &Ledger) -> Result<(), Violation> {
         let base = ledger.base;
-        if base.counter() == 0 || base > reached || self.entry(base).is_some() {
+        if base.counter() == 0 || base <= self.given || base > reached || self.entry(base).is_some() {
             return Ok(());
         }
         Err(Violation::new(
@@ -147,6 +154,9 @@ impl Committed {
     }
 
     fn apply_one(&mut self, node: i64, entry: &Entry, ledgers: &Ledgers) -> Result<(), Violation> {
+        if entry.zxid <= self.given {
+            return Ok(());
+        }
         if entry.zxid <= self.last() {
             return match self.entry(entry.zxid) {
                 Some(known) if known.hash == entry.hash => Ok(()),

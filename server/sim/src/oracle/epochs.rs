@@ -58,6 +58,12 @@ impl Epochs {
         Err(Violation::new("EpochEntered", format!("{node} claims epoch {current}, which it never entered")))
     }
 
+    /// An administrator has given `node` files with this current epoch.
+    pub fn given(&mut self, node: i64, current: Epoch) {
+        self.forget(node);
+        self.entering(node, current);
+    }
+
     /// The member's directory was emptied by its operator.
     pub fn forget(&mut self, node: i64) {
         self.seen.remove(&node);

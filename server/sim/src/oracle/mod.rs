@@ -23,12 +23,14 @@ pub mod trees;
 mod violation;
 pub mod watches;
 
+use std::collections::BTreeSet;
+
 use zk_core::config::Membership;
 use zk_core::facts::Facts;
 use zk_core::input::LinkId;
 use zk_jute::election::Notification;
 use zk_jute::quorum::QuorumPacket;
-use zk_jute::{Epoch, Zxid};
+use zk_jute::{Epoch, SessionId, Zxid};
 
 use self::acks::Acks;
 use self::committed::Committed;
@@ -71,8 +73,8 @@ pub struct Oracles {
     pub watches: Watches,
     pub members: Members,
     /// The members whose tree a scenario has changed in memory. They serve it until they notice.
-    pub damaged: std::collections::BTreeSet<i64>,
-    /// These oracles know one history. [`crate::admin`] replaces histories, and has oracles of its own.
+    pub damaged: BTreeSet<i64>,
+    /// These oracles know one history. They are off while [`crate::admin`] replaces it.
     pub are_off: bool,
     violation: Option<Violation>,
 }
@@ -81,6 +83,25 @@ impl Oracles {
     /// Oracles for an ensemble that begins with these voters.
     pub fn new(voters: Vec<i64>) -> Self {
         Self { committed: Committed::new(voters), ..Self::default() }
+    }
+
+    /// Turns the oracles on again, and takes the state that all `members` serve as given.
+    pub fn begin_anew(&mut self, members: &[i64], leader: &Facts, sessions: BTreeSet<SessionId>) {
+        let voters =
+            leader.members.as_ref().map_or(vec![1], |members| members.voters().map(|id| id.0).collect());
+        for id in members {
+            self.ledgers.entry(*id).or_default().install(leader.zxid_logged, Vec::new());
+            self.epochs.given(*id, leader.current_epoch);
+        }
+
+        self.committed = Committed::after(leader.zxid_logged, voters);
+        self.model = Model::with_sessions(sessions);
+        self.leadership = Leadership::default();
+        self.trees = Trees::default();
+        self.replies = Replies::default();
+        self.sessions = Sessions::default();
+        self.members = Members::default();
+        self.are_off = false;
     }
 
     /// The first violation, if any.

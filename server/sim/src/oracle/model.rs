@@ -56,6 +56,11 @@ pub struct Model {
 }
 
 impl Model {
+    /// A model that knows no path yet, and these open sessions.
+    pub fn with_sessions(sessions: BTreeSet<SessionId>) -> Self {
+        Self { ever: sessions.clone(), sessions, ..Self::default() }
+    }
+
     /// Applies the new transactions of the history.
     pub fn catch_up(&mut self, history: &[Entry]) -> Result<(), Violation> {
         while let Some(entry) = history.get(self.applied) {

@@ -49,7 +49,8 @@ impl Player {
         self.wait("the end of the process", |world| !world.node(id).is_up())
     }
 
-    /// `ask N fence [REASON] | unfence | initialize [beside SURVIVOR] | resync [REASON] | resign [SUCCESSOR] | heal alone`: waits for the answer, which the transcript has.
+    /// `ask N fence [REASON] | unfence | initialize [beside SURVIVOR | without VOTER...] | bound by LEADER |
+    /// resync [REASON] | resign [SUCCESSOR] | heal alone`: waits for the answer, which the transcript has.
     pub(super) fn ask(&mut self, id: i64, act: &[&str], later: bool) -> Step {
         let act = match act {
             ["heal", "alone"] => {
@@ -60,10 +61,18 @@ impl Player {
             ["fence", reason @ ..] => Act::Fence { reason: reason.join(" ").into() },
             ["unfence"] => Act::Unfence,
             ["trust"] => Act::Trust,
-            ["initialize"] => Act::Initialize { beside: None },
+            ["initialize"] => Act::Initialize { without: Vec::new() },
+            ["initialize", "without", voters @ ..] => {
+                let without: Result<_, _> = voters.iter().map(|id| id.parse().map(ServerId)).collect();
+                Act::Initialize { without: without.map_err(|_| "without whom?".to_owned())? }
+            }
+            ["bound", "by", leader] => {
+                let facts = leader.parse().ok().and_then(|id| self.world.facts(id)).ok_or("by whom?")?;
+                Act::BoundVote((facts.current_epoch, facts.zxid_appended))
+            }
             ["initialize", "beside", survivor] => {
                 let survivor = survivor.parse().map_err(|_| "beside whom?".to_owned())?;
-                Act::Initialize { beside: Some(ServerId(survivor)) }
+                Act::InitializeBeside(ServerId(survivor))
             }
             ["resync", reason @ ..] => Act::Resync { reason: reason.join(" ").into() },
             ["resign"] => Act::Resign { successor: None },

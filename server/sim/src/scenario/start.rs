@@ -2,7 +2,7 @@
 //!
 //! `start VOTERS [only ID...] [observers N] [spares N] [reconfig] [observer-master] [snap-count N] [commit-log N]
 //! [max-buffer BYTES] [replay-bytes BYTES] [unapplied-bytes BYTES] [usual-ticks] [no-hold] [purge] [volume BYTES] [slow-images] [keeper] [wait-unusable] [bare] [autocreate]
-//! [standalone] [close-piece NODES] [init-limit TICKS] [java-like ID] [heartbeat-links] [leader-serves-not] [slow BYTES-A-SECOND MS-A-NODE]`:
+//! [standalone] [close-piece NODES] [init-limit TICKS] [sync-limit TICKS] [java-like ID] [heartbeat-links] [leader-serves-not] [slow BYTES-A-SECOND MS-A-NODE]`:
 //! boots all machines, or only those named; spares are no members yet. Every delay is
 //! one millisecond and every clock exact: order is the script's.
 
@@ -46,6 +46,7 @@ impl Player {
                 "max-buffer" => options.rules.max_buffer = number(words.next())? as usize,
                 "close-piece" => options.rules.step_nodes = number(words.next())? as usize,
                 "init-limit" => options.init_limit = number(words.next())?,
+                "sync-limit" => options.sync_limit = number(words.next())?,
                 "java-like" => options.java_like = Some(number(words.next())? as i64),
                 "unapplied-bytes" => options.intake.unapplied_bytes = number(words.next())? as usize,
                 "replay-bytes" => options.replay_bytes = number(words.next())? as usize,

@@ -17,7 +17,7 @@ impl World {
         if !self.node(id).is_up() {
             return;
         }
-        self.node_mut(id).vouched_for = matches!(act, Act::Initialize { beside: Some(_) });
+        self.node_mut(id).vouched_for = matches!(act, Act::InitializeBeside(_));
         self.node_mut(id).may_resync |= matches!(act, Act::Resync { .. });
         self.last_act += 1;
         self.input(id, Input::Act { id: ActId(self.last_act), act });
@@ -93,7 +93,7 @@ impl World {
                     let delay = self.act_prng.between(50, 3_000) * MS;
                     self.agenda.after(delay, Event::Repair(Repair::Unfence(id)));
                 }
-                ActKind::Initialize => self.ask(id, Act::Initialize { beside: None }),
+                ActKind::Initialize => self.ask(id, Act::Initialize { without: Vec::new() }),
                 ActKind::Resign if self.options.keeper => self.ask(id, Act::Lead),
                 ActKind::Resign => {
                     let successor = self.act_prng.chance(500).then(|| self.act_prng.between(1, 3) as i64);

@@ -133,6 +133,7 @@ impl World {
         }
         if let Err(DiskError::Damaged(text, _)) = &result {
             self.counters.refusals += 1;
+            self.node_mut(id).damage.was_found = true;
             if !self.node(id).damage.struck && !self.oracles.damaged.contains(&id) {
                 self.oracles.check(Err(Violation::new("OwnDataIsReadable", format!("{id}: {text}"))));
             }

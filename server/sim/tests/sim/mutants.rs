@@ -1,7 +1,7 @@
 //! Would the sweep notice? An oracle must catch each named wrong behaviour of the core.
 
 use zk_sim::run::quiet_panics;
-use zk_sim::sweep::{ADMIN_SEEDS, Sweep};
+use zk_sim::sweep::{ADMIN_SEEDS, OUTAGE_SEEDS, Sweep};
 
 /// Seeds that are played for a mutant at most, from its own seed on. A change of the core moves the seeds that catch a mutant.
 const SEARCH: u64 = 30_000;
@@ -19,7 +19,7 @@ pub(crate) const CAUGHT_BY: &[(&str, u64)] = &[
     ("keep_memory_after_failed_sync", 61),
     ("placeholder_range", 20),
     ("empty_voter_votes", 3),
-    ("resyncing_votes", 50),
+    ("resyncing_votes", 108),
     ("guard_of_leader_only", 145),
     ("guard_ignores_outstanding", 14_257),
     ("outvoted_member_serves", 7),
@@ -34,7 +34,7 @@ pub(crate) const CAUGHT_BY: &[(&str, u64)] = &[
     ("epoch_not_entered", 86),
     ("backlog_ends_role", 38),
     ("persistent_watch_once", 15),
-    ("resumptions_not_logged", 29),
+    ("resumptions_not_logged", 30),
     ("held_sessions_revalidated", 8),
     ("answers_in_hold", 2),
     ("expiry_lost", 1),
@@ -42,18 +42,25 @@ pub(crate) const CAUGHT_BY: &[(&str, u64)] = &[
     ("removal_ignores_outstanding", 10),
     ("multi_read_without_watches", 10),
     ("dialect_stays_behind", 31),
-    ("reads_see_later_write", 122),
+    ("reads_see_later_write", 150),
     ("partial_packet_is_silence", 54),
     ("leases_wait_behind_data", 14),
     ("unheard_voter_lacks_extensions", 10),
     ("configuration_releases_backlog", 31_033_129),
     ("end_of_role_releases_backlog", 31_033_129),
-    ("slow_quorum_is_dropped", 54),
+    ("slow_quorum_is_dropped", 174),
     ("empty_members_outvote", ADMIN_SEEDS + 119),
     ("unusable_data_is_silent", ADMIN_SEEDS + 329),
     ("absent_voter_ignored", ADMIN_SEEDS + 19),
     ("goes_on_without_alarm", ADMIN_SEEDS + 39),
     ("floor_ignored", ADMIN_SEEDS + 339),
+    ("absent_voter_gets_init_limit", OUTAGE_SEEDS + 2),
+    ("leader_waits_for_lost_voters", OUTAGE_SEEDS),
+    ("leader_gives_voters_sync_limit", OUTAGE_SEEDS + 103),
+    ("snap_bounds_nothing", OUTAGE_SEEDS),
+    ("snap_frees_the_vote", OUTAGE_SEEDS + 37),
+    ("intact_member_forgets_its_claim", OUTAGE_SEEDS + 42),
+    ("fenced_member_needs_a_leader", OUTAGE_SEEDS + 16),
 ];
 
 #[test]

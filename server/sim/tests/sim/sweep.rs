@@ -4,7 +4,7 @@ use zk_sim::clock::MS;
 use zk_sim::net::Delays;
 use zk_sim::options::Options;
 use zk_sim::run::{Report, quiet_panics, run};
-use zk_sim::sweep::{ADMIN_SEEDS, Found, Sweep};
+use zk_sim::sweep::{ADMIN_SEEDS, Found, OUTAGE_SEEDS, Sweep};
 
 /// Seeds of the sweep; `SIM_SEEDS` asks for more or less.
 const SEEDS: u64 = 2_000;
@@ -43,6 +43,12 @@ fn the_administrator_finds_the_promise_kept() {
     for count in [counters.refusals, counters.commands, counters.unconfirmed] {
         assert!(count * 20 >= seeds(), "{counters:?}");
     }
+}
+
+#[test]
+fn no_outage_lasts_longer_than_it_must() {
+    let found = pass(OUTAGE_SEEDS);
+    assert!(found.counters.snaps >= found.seeds / 2, "{:?}", found.counters);
 }
 
 #[test]

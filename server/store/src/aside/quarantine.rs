@@ -75,8 +75,8 @@ pub(crate) fn moved_aside<D: Disk>(disk: &D, layout: &Layout) -> Result<Option<L
 }
 
 impl<D: Disk> Store<D> {
-    /// Writes the mark durably. The next recovery sets the data aside; until then it stays as it is. After a
-    /// recovery that has found damage, the member goes on owing the history up to `owed`.
+    /// Writes the mark durably. The next recovery sets the data aside; until then it stays as it is. A member that
+    /// logs nothing more, because it is damaged or fenced, names its claim as `owed`. It goes on owing that history.
     ///
     /// # Errors
     /// As [`Store::write_accepted_epoch`].
@@ -101,6 +101,9 @@ impl<D: Disk> Store<D> {
                     durable: promises.durable.max(zxid),
                     ..promises
                 })?;
+            }
+            if self.damaged.is_none() && owed.is_some() {
+                self.promise(|promises| promises.stage = Stage::Owing)?;
             }
             let reason = names::shortened(reason).to_owned();
             let last = if self.health.ready().is_ok() {

@@ -8,8 +8,9 @@ use zk_jute::{Reader, ServerId, Zxid};
 
 use crate::config::StoreConfig;
 use crate::disk::{Disk, DiskFile};
+use crate::error::StoreError;
 use crate::files;
-use crate::names::{LINEAGE, Layout};
+use crate::names::{LINEAGE, Layout, STAGED_LINEAGE};
 use crate::store::Store;
 
 const UNKNOWN_TIME: i64 = i64::MIN;
@@ -50,11 +51,38 @@ impl<D: Disk> Store<D> {
     /// [`crate::sync_promises`] makes it durable.
     pub fn note_lineage(&self, lineage: &Lineage) {
         let path = self.layout.in_snap_dir(LINEAGE);
+        let file = self.disk.open(&path, true).or_else(|_| self.disk.create(&path));
+        let _ = file.and_then(|mut file| file.write_at(0, &self.encode_lineage(lineage)));
+    }
+
+    /// Stores the lineage of the snapshot that the store installs next. A crash then cannot leave that snapshot without its
+    /// table of epochs.
+    ///
+    /// # Errors
+    /// As [`Store::sync`].
+    pub fn stage_lineage(&mut self, lineage: &Lineage) -> Result<(), StoreError> {
+        self.health.ready()?;
+        // The installation syncs the directory before its commit point.
+        let path = self.layout.in_snap_dir(STAGED_LINEAGE);
+        let written = files::write_whole(&self.disk, &path, &self.encode_lineage(lineage));
+        self.fail_on_error(written)
+    }
+
+    /// Replaces the lineage of the old history. The staged file stays, so that a start can repeat this after a crash.
+    pub(crate) fn install_staged_lineage(&mut self) -> Result<(), StoreError> {
+        self.remove_marks(&[LINEAGE])?;
+
+        let staged = files::read_small_bytes(&self.disk, &self.layout.in_snap_dir(STAGED_LINEAGE));
+        if let Some(lineage) = staged.ok().flatten().and_then(|bytes| decode(&bytes)) {
+            self.note_lineage(&lineage);
+        }
+        Ok(())
+    }
+
+    fn encode_lineage(&self, lineage: &Lineage) -> Vec<u8> {
         // Without fsyncs, each power cut takes a member back.
         let floors = if self.cfg.force_sync { lineage.floors.clone() } else { Default::default() };
-        let bytes = encode(&Lineage { floors, ..lineage.clone() });
-        let file = self.disk.open(&path, true).or_else(|_| self.disk.create(&path));
-        let _ = file.and_then(|mut file| file.write_at(0, &bytes));
+        encode(&Lineage { floors, ..lineage.clone() })
     }
 }
 

@@ -45,7 +45,7 @@ pub(crate) struct Promises {
     pub(crate) refilled: bool,
     /// The tree comes from a leader that no quorum of witnesses had confirmed.
     pub(crate) copy: bool,
-    /// The log was cut at `durable`. Since then the member has logged nothing of an epoch before `current`.
+    /// The log was cut at `durable`. Since then the member has logged nothing of an epoch before `accepted`.
     pub(crate) cut: bool,
     pub(crate) accepted: Epoch,
     pub(crate) current: Epoch,
@@ -84,7 +84,7 @@ impl Promises {
 
     /// True if a log that ends at `last` has a transaction that was cut from it.
     pub(crate) fn has_dropped(&self, last: Zxid) -> bool {
-        self.cut && last > self.durable && last.epoch() < self.current
+        self.cut && last > self.durable && last.epoch() < self.accepted
     }
 
     /// Takes back what was promised after `zxid`.

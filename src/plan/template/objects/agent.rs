@@ -60,7 +60,9 @@ fn pod(blueprint: &Blueprint<'_>, image: &str, job: &Job) -> Value {
     let stage = Stage::of(&blueprint.revision);
     let tls = quorum_secret(ensemble, stage).filter(|_| stage.tls >= Level::Preferred);
     // A resync takes the vote of a member for a while. That must not restart the agent.
-    let ids: std::collections::BTreeSet<_> = blueprint.members.ids().filter(|id| !id.ordinal().1).collect();
+    let mut ids: std::collections::BTreeSet<_> =
+        blueprint.members.ids().filter(|id| !id.ordinal().1).collect();
+    ids.retain(|id| !blueprint.unprovisioned.contains(id));
     let voters = ids.into_iter().map(|id| blueprint.layout.address(ensemble.name(), id));
     let task = Task {
         ensemble: ensemble.name().to_owned(),

@@ -7,7 +7,7 @@ use zk_crd::{ZkEnsemble, ZkEnsembleStatus};
 
 use super::labels;
 use crate::layout::Layout;
-use crate::membership::Membership;
+use crate::membership::{MemberId, Membership};
 use crate::template::revision::Revision;
 use crate::template::server_image::ServerImage;
 
@@ -27,6 +27,8 @@ pub struct Blueprint<'a> {
     pub layout: Layout,
     /// The members that should have a pod.
     pub members: Membership,
+    /// The voters that a restore does not wait for, because they have never had a volume.
+    pub unprovisioned: Vec<MemberId>,
     /// The membership as it was recorded, if it was.
     pub record: Option<Record>,
     /// The hints to save for a later resource of this name.

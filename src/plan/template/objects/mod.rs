@@ -68,6 +68,7 @@ pub(crate) fn rendered(ensemble: &ZkEnsemble, stage: Stage) -> ([Value; 2], Stri
         server_image: ServerImage::default(),
         layout: Layout::Cluster { namespace: String::new(), domain: String::new() },
         members: Membership::default(),
+        unprovisioned: Vec::new(),
         record: None,
         hints: None,
         secure: false,

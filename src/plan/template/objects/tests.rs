@@ -48,6 +48,7 @@ fn blueprint(ensemble: &ZkEnsemble) -> Blueprint<'_> {
         server_image: ServerImage::default(),
         layout: Layout::Cluster { namespace: "n".to_owned(), domain: ensemble.spec.cluster_domain.clone() },
         members: Membership::wanted(&ensemble.spec),
+        unprovisioned: Vec::new(),
         record: None,
         hints: None,
         secure: false,

@@ -37,7 +37,12 @@ impl Base {
     /// The tree at `end`, if that fits the log and the applied one does not. A later transaction can delete or overwrite a wrong
     /// node. Only this tree may go to a learner then.
     pub(crate) fn healed_tree(&self, end: Zxid) -> Option<DataTree> {
-        self.applied_tree().contradiction().filter(|_| !mutant!("healed_image_sent"))?;
+        let applied = self.applied_tree();
+        let is_wrong =
+            applied.contradiction().is_some() || self.remembered.may_be_wrong(applied.last_processed());
+        if !is_wrong || mutant!("healed_image_sent") {
+            return None;
+        }
         self.tree_at(end).filter(|tree| tree.contradiction().is_none())
     }
 
@@ -80,7 +85,15 @@ impl Ctx<'_> {
     /// Looks for a doubt after the disk was read. The tree has none of the last transactions yet. The snapshot `from` has `loaded`
     /// with that fingerprint.
     pub(super) fn examine_tree(&mut self, (from, loaded): (Zxid, Option<Fingerprint>)) {
-        let Some(tree) = self.base.tree_at(self.base.journal.appended()) else { return };
+        let end = self.base.journal.appended();
+        let fingerprints = self.base.remembered.snapshot_at(from).zip(loaded);
+        if fingerprints.is_some_and(|(written, loaded)| written != loaded)
+            && !mutant!("changed_snapshot_sent")
+        {
+            self.base.remembered.note_changed_snapshot(end);
+        }
+
+        let Some(tree) = self.base.tree_at(end) else { return };
         // If later transactions have changed the nodes, their digests judge those.
         let is_changed = |(written, loaded): (Fingerprint, Fingerprint)| {
             written != loaded && [written.digest, tree.digest()].contains(&loaded.digest)
@@ -89,9 +102,7 @@ impl Ctx<'_> {
             self.base.digest_mismatches += 1;
             self.observe(Observation::DigestMismatch { zxid, expected, actual });
             self.begin_doubt(Doubt::ContradictsLog(first));
-        } else if self.base.remembered.snapshot_at(from).zip(loaded).is_some_and(is_changed)
-            && !mutant!("fingerprint_ignored")
-        {
+        } else if fingerprints.is_some_and(is_changed) && !mutant!("fingerprint_ignored") {
             self.begin_doubt(Doubt::SnapshotChanged(from));
         }
     }

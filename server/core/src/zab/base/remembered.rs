@@ -18,6 +18,8 @@ pub(crate) struct Remembered {
     /// See [`Lineage::floors`].
     floors: BTreeMap<ServerId, Zxid>,
     snapshots: BTreeMap<Zxid, Fingerprint>,
+    /// See [`Self::note_changed_snapshot`].
+    wrong_before: Zxid,
     written: Arc<Lineage>,
     next_write: Instant,
 }
@@ -26,11 +28,29 @@ impl Remembered {
     pub(super) fn loaded(&mut self, lineage: &Lineage) {
         (self.floors, self.snapshots) = (lineage.floors.clone(), lineage.snapshots.clone());
         self.written = Arc::new(lineage.clone());
+        self.wrong_before = Zxid::ZERO;
     }
 
-    /// The installation of a snapshot removes the file, and all other snapshots.
+    /// The installation of a snapshot replaces the file, and removes all other snapshots.
     pub(super) fn forget_history(&mut self) {
-        (self.written, self.snapshots) = Default::default();
+        (self.written, self.snapshots, self.wrong_before) = Default::default();
+    }
+
+    /// The loaded snapshot lacks its fingerprint. Only the tree at `log_end` can be right, if the log has replaced the wrong nodes.
+    pub(super) const fn note_changed_snapshot(&mut self, log_end: Zxid) {
+        self.wrong_before = log_end;
+    }
+
+    pub(super) fn may_be_wrong(&self, applied: Zxid) -> bool {
+        applied < self.wrong_before
+    }
+
+    /// What the file must have when `image` becomes the whole history. No log can give its table of `epochs` back.
+    pub(crate) fn for_installation(&self, image: &DataTree, epochs: &EpochTable) -> Arc<Lineage> {
+        let mut installed = Self::default();
+        installed.note_snapshot(image);
+        let epochs = epochs.at(image.last_processed());
+        Arc::new(Lineage { epochs, floors: self.floors.clone(), snapshots: installed.snapshots })
     }
 
     /// Takes the floors that a leader names. An absent voter keeps its floor.

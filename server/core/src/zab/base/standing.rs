@@ -92,6 +92,12 @@ impl Standing {
         self.acknowledged_at_most = self.acknowledged_at_most.max(Some(leaders_log));
     }
 
+    /// Takes a bound from the operator, for a member whose disk has never had data. The bound of an interrupted snapshot
+    /// holds too, so the lower one counts.
+    pub(crate) fn lower_acknowledgement_bound(&mut self, bound: Promised) {
+        self.acknowledged_at_most = Some(self.acknowledged_at_most.map_or(bound, |known| known.min(bound)));
+    }
+
     /// Call it when the member enters an epoch. It then acknowledges new transactions, so the bound no longer holds.
     pub(super) const fn forget_acknowledgement_bound(&mut self) {
         self.acknowledged_at_most = None;

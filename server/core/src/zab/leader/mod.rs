@@ -76,7 +76,7 @@ pub(crate) struct Leader {
     initial_end: Zxid,
     /// When the current phase must be over; unused in broadcast.
     deadline: Instant,
-    /// When the voters that are connected must be a quorum; unused in broadcast.
+    /// When the voters that are connected must be enough to go on; unused in broadcast.
     alone_until: Option<Instant>,
     pub handlers: BTreeMap<LinkId, LearnerHandler>,
     /// The learners whose long DIFF was slower than the writes, until their next attempt.
@@ -131,7 +131,7 @@ impl Leader {
             epoch: Epoch::ZERO,
             initial_end: ctx.base.journal.appended(),
             deadline,
-            alone_until: Some(Self::end_of_patience(ctx)),
+            alone_until: Some(Self::connect_deadline(ctx)),
             handlers: BTreeMap::new(),
             outrun: Default::default(),
             claims: BTreeMap::new(),
@@ -150,14 +150,6 @@ impl Leader {
         };
         leader.choose_epoch(ctx)?;
         Ok(leader)
-    }
-
-    /// `initLimit` is the time for a transfer, and may be minutes. Voters that do not even connect have chosen another leader.
-    /// Or they need that long to connect, so each attempt in vain doubles the time.
-    fn end_of_patience(ctx: &Ctx<'_>) -> Instant {
-        let config = &ctx.base.config;
-        let usual = config.sync_limit << ctx.base.lonely_attempts.min(16);
-        ctx.now.mono.plus_ms(config.epoch_wait_ms.unwrap_or(ctx.base.ticks_ms(usual)))
     }
 
     /// The learners that have said who they are.
@@ -242,24 +234,27 @@ impl Leader {
 
     /// When a quorum has sent ACKEPOCH, enters the epoch. Each commit must be in a history that this member has.
     pub(crate) fn agree(&mut self, ctx: &mut Ctx<'_>) -> RoleResult {
-        if self.phase != Phase::Agreeing {
-            return Ok(());
-        }
-        let own = if ctx.base.has_empty_history() { EpochAndEmptyHistory } else { EpochAndHistory };
-        let all = || self.handlers.values().map(|handler| (handler.sid, handler.agreement));
-        let agreed = |least: Agreement| {
-            all().chain([(ctx.base.my_id(), own)]).filter_map(move |(sid, its)| (its >= least).then_some(sid))
-        };
-        let quorum = ctx.base.quorum();
-        let has_commits = quorum.is_quorum(agreed(EpochAndEmptyHistory))
-            || quorum.meets_every_quorum(agreed(EpochAndHistory));
-        if has_commits && quorum.is_quorum(agreed(Agreement::Epoch)) {
+        if self.phase == Phase::Agreeing && self.is_agreed(ctx, |handler| handler.agreement) {
             self.phase = Phase::EnteringEpoch;
             self.deadline = ctx.now.mono.plus_ms(ctx.base.ticks_ms(ctx.base.config.init_limit));
             self.give_first_version(ctx);
             ctx.base.io.submit(PersistOp::WriteCurrentEpoch(self.epoch), ctx.out);
         }
         Ok(())
+    }
+
+    /// Whether these answers of the learners are enough to enter the epoch.
+    fn is_agreed(&self, ctx: &Ctx<'_>, answer: impl Fn(&LearnerHandler) -> Agreement) -> bool {
+        let own = if ctx.base.has_empty_history() { EpochAndEmptyHistory } else { EpochAndHistory };
+        let all = || self.handlers.values().map(|handler| (handler.sid, answer(handler)));
+        let agreed = |least: Agreement| {
+            all().chain([(ctx.base.my_id(), own)]).filter_map(move |(sid, its)| (its >= least).then_some(sid))
+        };
+
+        let quorum = ctx.base.quorum();
+        let has_commits = quorum.is_quorum(agreed(EpochAndEmptyHistory))
+            || quorum.meets_every_quorum(agreed(EpochAndHistory));
+        has_commits && quorum.is_quorum(agreed(Agreement::Epoch))
     }
 
     fn epoch_entered(&mut self, ctx: &mut Ctx<'_>) -> RoleResult {
@@ -453,11 +448,7 @@ impl Leader {
                     self.phase
                 )));
             }
-            if self.alone_until.take_if(|at| *at <= ctx.now.mono).is_some() && !self.has_connected_quorum(ctx)
-            {
-                ctx.base.lonely_attempts = ctx.base.lonely_attempts.saturating_add(1);
-                return Err(RoleEnd::without_quorum(format!("no quorum is connected in {:?}", self.phase)));
-            }
+            self.require_enough_voters(ctx)?;
             self.ping_waiting_learners(ctx);
             let is_due = self.comparison.wakes_at.take_if(|at| *at <= ctx.now.mono).is_some();
             return if is_due { self.establish(ctx) } else { Ok(()) };
@@ -533,7 +524,7 @@ impl Leader {
         self.primary.iter_mut().for_each(|primary| primary.link_ended(ctx, link));
         let mut removed = self.handlers.remove(&link);
         removed.iter_mut().for_each(|handler| handler.close_beside(ctx.out));
-        self.alone_until.get_or_insert(Self::end_of_patience(ctx));
+        self.alone_until.get_or_insert(Self::connect_deadline(ctx));
         self.release_window(ctx);
         removed.inspect(|handler| ctx.base.lost_learner(handler.sid))
     }

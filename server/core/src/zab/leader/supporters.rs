@@ -3,6 +3,10 @@
 //! A leader takes no part in elections, even before a quorum has synchronized with it. Suppose that C is down, B is elected,
 //! and the link from A to B breaks. A begins a new election, and needs B's vote. If B waited for its timeout, the ensemble
 //! would serve no client for `syncLimit`. So B returns to the election as soon as it sees A's new vote.
+//!
+//! Other dead ends show in no message. Of five voters, A, B and C elect B, and C fails. D has lost its data, and can get its
+//! vote back only in an election. So a leader also gives up if its connected voters have not been enough for a tick.
+//! `initLimit` is the time for a transfer, and may be hours, so it limits only the wait for voters that are at work.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +16,12 @@ use zk_jute::election::{Notification, PeerState};
 use super::{Leader, Phase};
 use crate::election::Round;
 use crate::mutants::mutant;
+use crate::time::Instant;
 use crate::zab::base::{Ctx, RoleEnd, RoleResult};
+use crate::zab::learner_handler::{Agreement, HandlerState, LearnerHandler};
+
+/// Voters get at least this long to connect, also with short ticks.
+const CONNECT_MS_MIN: u64 = 1_000;
 
 impl Leader {
     /// Notes whether `voter` still supports this leader.
@@ -40,12 +49,66 @@ impl Leader {
         if self.phase == Phase::Broadcast || mutant!("leader_waits_for_lost_voters") {
             return Ok(());
         }
+
+        if self.alone_until.is_none() && !self.has_enough_voters(ctx) {
+            self.alone_until = Some(Self::connect_deadline(ctx));
+        }
         let Some(what) = self.loss_of_quorum(ctx) else { return Ok(()) };
 
         // The voters may have left because they waited for a snapshot that this leader could not send yet.
         // The leader then loads its log again, so that it can send them a DIFF after the next election.
         self.reload_for_waiting(ctx);
         Err(RoleEnd::without_quorum(format!("the voters for a quorum have {what} in {:?}", self.phase)))
+    }
+
+    /// When the voters that this leader lacks must have connected. They may only be slow, so each attempt in vain doubles
+    /// the time.
+    pub(super) fn connect_deadline(ctx: &Ctx<'_>) -> Instant {
+        let config = &ctx.base.config;
+        let sync_ms = ctx.base.ticks_ms(config.sync_limit);
+        let first_ms = if mutant!("leader_gives_voters_sync_limit") || mutant!("leader_waits_for_lost_voters")
+        {
+            sync_ms
+        } else {
+            config.tick_ms.max(CONNECT_MS_MIN).min(sync_ms)
+        };
+        ctx.now.mono.plus_ms(config.epoch_wait_ms.unwrap_or(first_ms << ctx.base.lonely_attempts.min(16)))
+    }
+
+    /// Ends the role if the time to connect is over, and the connected voters cannot establish this leader.
+    pub(super) fn require_enough_voters(&mut self, ctx: &mut Ctx<'_>) -> RoleResult {
+        if self.alone_until.take_if(|at| *at <= ctx.now.mono).is_none() || self.has_enough_voters(ctx) {
+            return Ok(());
+        }
+
+        ctx.base.lonely_attempts = ctx.base.lonely_attempts.saturating_add(1);
+        self.reload_for_waiting(ctx);
+        let what = if self.has_connected_quorum(ctx) { "can go on" } else { "is connected" };
+        Err(RoleEnd::without_quorum(format!("no quorum {what} in {:?}", self.phase)))
+    }
+
+    /// Whether the connected voters can end the present phase, if each completes what it is doing.
+    fn has_enough_voters(&self, ctx: &Ctx<'_>) -> bool {
+        match self.phase {
+            _ if mutant!("any_connected_voter_counts") => self.has_connected_quorum(ctx),
+            // The answer of a voter that had accepted the epoch before does not count, so only a new epoch helps.
+            Phase::Agreeing => self.is_agreed(ctx, |handler: &LearnerHandler| match handler.state {
+                HandlerState::Introduced | HandlerState::Informed => Agreement::EpochAndHistory,
+                _ => handler.agreement,
+            }),
+            // Only a voter that completes the quorum gets a snapshot of a tentative tree.
+            Phase::Synchronization => {
+                let (withheld, others): (Vec<ServerId>, Vec<ServerId>) = self
+                    .introduced()
+                    .map(|handler| handler.sid)
+                    .partition(|sid| self.withheld.contains_key(sid));
+                let is_quorum_with = |last: Option<ServerId>| {
+                    ctx.base.quorum().is_quorum(others.iter().copied().chain(last).chain([ctx.base.my_id()]))
+                };
+                is_quorum_with(None) || withheld.into_iter().any(|sid| is_quorum_with(Some(sid)))
+            }
+            _ => self.has_connected_quorum(ctx),
+        }
     }
 
     /// What has become of the voters, if too few of them are left.

@@ -181,13 +181,14 @@ impl Learner {
                 ctx.base.io.submit(PersistOp::Keep(Keep::Covered), ctx.out);
             }
         }
+        let lineage = ctx.base.remembered.for_installation(&image, ctx.base.journal.epochs());
         if mutant!("epoch_after_image") {
             let current = ctx.base.epochs().current;
-            ctx.base.io.submit(PersistOp::InstallSnapshot { link, image, current, tail }, ctx.out);
+            ctx.base.io.submit(PersistOp::InstallSnapshot { link, image, current, tail, lineage }, ctx.out);
             ctx.base.io.submit(PersistOp::WriteCurrentEpoch(self.epoch), ctx.out);
             return Ok(());
         }
-        ctx.base.io.submit(PersistOp::InstallSnapshot { link, image, current, tail }, ctx.out);
+        ctx.base.io.submit(PersistOp::InstallSnapshot { link, image, current, tail, lineage }, ctx.out);
         Ok(())
     }
 

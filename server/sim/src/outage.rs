@@ -1,0 +1,377 @@
+//! The oracle for needless waiting. Members fail in ordinary ways, and some stay down. If those that run are a quorum and
+//! provably have each commit, they must commit a new write within [`TICKS_TO_SERVE`], whatever `initLimit` and `syncLimit` say.
+//!
+//! The other runs end with all members up, so they cannot see a wait for an absent one. Here the timing is that of a real
+//! `zoo.cfg`, and each failure closes its connections. A machine that only falls silent has the limits of `docs/failures.md`.
+//! The usual oracles check meanwhile that the haste loses no write.
+
+use zk_core::acts::Act;
+use zk_core::config::Timing;
+use zk_core::facts::Role;
+use zk_core::input::Input;
+use zk_jute::Zxid;
+
+use crate::clock::{MS, Nanos};
+use crate::disk::Tear;
+use crate::event::Event;
+use crate::net::Delays;
+use crate::options::{Options, draw_limit};
+use crate::oracle::Violation;
+use crate::prng::Prng;
+use crate::run::{Report, run_with};
+use crate::scenario::start::plain;
+use crate::world::World;
+
+const TICK_MS: u64 = 2_000;
+const TICK: Nanos = TICK_MS * MS;
+/// Less than the smallest `syncLimit`, so no wait for that limit can hide in it.
+const TICKS_TO_SERVE: u64 = 3;
+/// What `docs/data-directory.md` allows an emptied member with `db.autocreate` to wait for an absent voter.
+const TICKS_FOR_ABSENT_VOTER: u64 = 10;
+const INCIDENTS: usize = 3;
+
+/// Plays one seed.
+pub fn run(seed: u64, keep_trace: bool) -> Report {
+    run_with(options(seed), keep_trace, |world| {
+        let prng = Prng::new(world.options.seed, "outages");
+        let result = Outages { world, prng, lagging: Vec::new() }.play();
+        world.oracles.are_off = false;
+        world.oracles.check(result);
+    })
+}
+
+fn options(seed: u64) -> Options {
+    let prng = &mut Prng::new(seed, "options");
+    let voters = *prng.pick(&[3, 3, 3, 4, 5, 5, 7]).unwrap_or(&3);
+    let sync_limit = draw_limit(prng);
+    Options {
+        seed,
+        tick_ms: TICK_MS,
+        init_limit: draw_limit(prng),
+        sync_limit,
+        timing: Timing::of(TICK_MS, sync_limit),
+        finalize_ms: 200,
+        heartbeat_links: true,
+        delays: Delays { least: MS, most: prng.between(1, 20) * MS },
+        disk_most: prng.between(1, 30) * MS,
+        commit_log_count: *prng.pick(&[3, 500]).unwrap_or(&500),
+        image_parts: (2, 50 * MS),
+        clients: 2,
+        think: 50 * MS,
+        session_timeout_ms: 30_000,
+        ..plain(voters)
+    }
+}
+
+struct Outages<'a> {
+    world: &'a mut World,
+    prng: Prng,
+    /// The leader and the follower of each link on which the leader's packets wait.
+    lagging: Vec<(i64, i64)>,
+}
+
+impl Outages<'_> {
+    fn play(&mut self) -> Result<(), Violation> {
+        self.world.supervised = false;
+        self.world.troubled = true;
+        self.world.boot_all();
+        for _ in 0..self.world.options.clients {
+            let client = self.world.add_client();
+            self.world.agenda.after(MS, Event::Client { client });
+        }
+
+        for _ in 0..INCIDENTS {
+            self.start_all()?;
+            match self.prng.below(6) {
+                0 => self.minority_stops()?,
+                1 | 2 => self.quorum_returns()?,
+                3 => self.snapshot_is_interrupted()?,
+                4 => self.resync_is_interrupted()?,
+                _ => self.operator_replaces_a_volume()?,
+            }
+        }
+        self.start_all()?;
+
+        if self.prng.chance(300) {
+            self.new_disk_beside_absent_voters()?;
+        }
+        Ok(())
+    }
+
+    /// As many voters stop as a quorum can spare. The links between two others may break during their election.
+    fn minority_stops(&mut self) -> Result<(), Violation> {
+        self.stop_all_but_a_quorum(None);
+
+        if self.prng.chance(500) {
+            self.pause(300);
+            let survivors = self.shuffled(self.world.up());
+            self.world.break_links(survivors[0], survivors[1]);
+        }
+        self.require_service(TICKS_TO_SERVE, "a minority has stopped")
+    }
+
+    /// A majority stops. Later, enough of them for a quorum start nearly together, as after the restart of a node.
+    fn quorum_returns(&mut self) -> Result<(), Violation> {
+        let quorum = self.quorum();
+        let mut stopped = self.shuffled(self.world.up());
+        stopped.truncate(stopped.len() - self.prng.below(quorum as u64) as usize);
+        for id in &stopped {
+            self.stop(*id);
+            self.pause(100);
+        }
+        self.pause(3_000);
+
+        let needed = quorum - self.world.up().len();
+        let returning = self.prng.between(needed as u64, stopped.len() as u64) as usize;
+        for id in self.shuffled(stopped).into_iter().take(returning) {
+            self.pause(150);
+            self.world.boot(id);
+        }
+        self.require_service(TICKS_TO_SERVE, "a quorum has returned")
+    }
+
+    /// A follower loses its disk. Other voters stop after the leader has begun to send it a snapshot.
+    fn snapshot_is_interrupted(&mut self) -> Result<(), Violation> {
+        let (leader, emptied) = self.leader_and_follower();
+        self.let_some_lag(leader, emptied);
+        self.world.kill(emptied, 0);
+        self.world.wipe(emptied);
+        self.pause(300);
+        self.world.boot(emptied);
+
+        let has_begun =
+            |world: &World| world.node(emptied).proc.as_ref().is_some_and(|it| !it.snap_zxid.is_empty());
+        self.require(TICKS_TO_SERVE, "an emptied member gets no snapshot", has_begun)?;
+        let bound = self.log_end(leader);
+
+        self.pause(100);
+        self.stop_all_but_a_quorum(Some(emptied));
+        self.require_service_if_covered(emptied, bound, "voters have stopped during a snapshot")
+    }
+
+    /// An intact follower resyncs, and other voters stop meanwhile. Its fence may be as far as the resync has come by then.
+    fn resync_is_interrupted(&mut self) -> Result<(), Violation> {
+        let (_, member) = self.leader_and_follower();
+        let is_fenced = self.prng.chance(300);
+        let first = if is_fenced { Act::Fence { reason: "for a resync".into() } } else { resync() };
+        if !self.ask(member, first) {
+            return Err(needless("a follower of a healthy ensemble refuses a request"));
+        }
+        let bound = self.log_end(member);
+
+        self.pause(200);
+        self.stop_all_but_a_quorum(Some(member));
+        if is_fenced && !self.is_covered(member, bound) {
+            self.ask(member, Act::Unfence);
+        } else if is_fenced {
+            // The survivors must have noticed the loss of their leader.
+            self.pass(500 * MS);
+            if !self.ask(member, resync()) {
+                return Err(needless(
+                    "a fenced member refuses its resync beside a voter that has all its writes",
+                ));
+            }
+        }
+        self.require_service_if_covered(member, bound, "voters have stopped during a resync")
+    }
+
+    /// The operator notes the end of the leader's log when a follower has lost its volume. Other voters stop before the
+    /// follower has started again.
+    fn operator_replaces_a_volume(&mut self) -> Result<(), Violation> {
+        let (leader, emptied) = self.leader_and_follower();
+        self.let_some_lag(leader, emptied);
+        self.world.kill(emptied, 0);
+        self.world.wipe(emptied);
+        self.pause(100);
+        let facts = self.world.facts(leader).unwrap_or_default();
+
+        self.pause(200);
+        self.stop_all_but_a_quorum(Some(emptied));
+        self.world.boot(emptied);
+        self.ask(emptied, Act::BoundVote((facts.current_epoch, facts.zxid_appended)));
+        self.require_service_if_covered(
+            emptied,
+            facts.zxid_appended,
+            "voters have stopped beside a new volume",
+        )
+    }
+
+    /// Nothing proves here that the survivors have each commit. But `db.autocreate` gives the wait a limit. It may lose
+    /// writes, so this incident comes last.
+    fn new_disk_beside_absent_voters(&mut self) -> Result<(), Violation> {
+        self.world.options.autocreate = true;
+        self.world.oracles.are_off = true;
+        let (_, emptied) = self.leader_and_follower();
+        self.world.kill(emptied, 0);
+        self.world.wipe(emptied);
+        self.stop_all_but_a_quorum(Some(emptied));
+        self.world.boot(emptied);
+        self.require_service(TICKS_FOR_ABSENT_VOTER + TICKS_TO_SERVE, "a disk is new beside absent voters")
+    }
+
+    /// Starts the members that are down, and lets the ensemble work for a while.
+    fn start_all(&mut self) -> Result<(), Violation> {
+        for id in self.world.options.machines() {
+            if !self.world.node(id).is_up() {
+                self.world.boot(id);
+            }
+        }
+        self.require_service(TICKS_TO_SERVE, "all members run")?;
+
+        let all_serve =
+            |world: &World| world.up().into_iter().all(|id| world.facts(id).is_some_and(|it| it.serving));
+        self.require(TICKS_TO_SERVE, "a member does not join", all_serve)?;
+        self.pass(300 * MS);
+        self.require(TICKS_TO_SERVE, "a member does not stay", all_serve)
+    }
+
+    /// In some runs, as many followers get no more proposals as a quorum can spare. `needed` then has commits that they lack.
+    fn let_some_lag(&mut self, leader: i64, needed: i64) {
+        if !self.prng.chance(300) {
+            return;
+        }
+
+        let others = self.world.options.machines().filter(|id| ![leader, needed].contains(id)).collect();
+        let count = self.world.options.voters as usize - self.quorum();
+        self.lagging = self.shuffled(others).into_iter().take(count).map(|id| (leader, id)).collect();
+        for (leader, follower) in &self.lagging {
+            self.world.net.hold(*leader, *follower);
+        }
+        self.pass(200 * MS);
+    }
+
+    /// Leaves exactly a quorum. `spared` belongs to it, also if it is down.
+    fn stop_all_but_a_quorum(&mut self, spared: Option<i64>) {
+        let others = self.world.options.machines().filter(|id| Some(*id) != spared).collect();
+        let count = self.world.options.voters as usize - self.quorum();
+        for id in self.shuffled(others).into_iter().take(count) {
+            self.stop(id);
+            self.pause(20);
+        }
+
+        for (leader, follower) in std::mem::take(&mut self.lagging) {
+            self.world.break_links(leader, follower);
+            self.world.net.release(self.world.now(), leader, follower);
+        }
+    }
+
+    fn stop(&mut self, id: i64) {
+        self.world.note(&format!("outage: {id} stops"));
+        match self.prng.below(3) {
+            0 => self.world.kill(id, 0),
+            1 => {
+                // What the member has sent last never arrives.
+                for other in self.world.up() {
+                    self.world.break_links(id, other);
+                }
+                self.world.power_cut(id, 0, Tear::Sectors(512));
+            }
+            _ => {
+                self.world.input(id, Input::Drain);
+                self.pass_until(TICK, |world| !world.node(id).is_up());
+                self.world.kill(id, 0);
+            }
+        }
+    }
+
+    /// Whether a voter other than `member` runs, and has logged `bound`.
+    fn is_covered(&self, member: i64, bound: Zxid) -> bool {
+        self.world.up().into_iter().any(|id| id != member && self.log_end(id) >= bound)
+    }
+
+    /// `member` has acknowledged at most `bound`. If no survivor has that much, the ensemble rightly waits.
+    fn require_service_if_covered(
+        &mut self,
+        member: i64,
+        bound: Zxid,
+        incident: &str,
+    ) -> Result<(), Violation> {
+        if self.is_covered(member, bound) {
+            return self.require_service(TICKS_TO_SERVE, incident);
+        }
+
+        // This is the time in which a wrong vote would lose a write.
+        self.pass(TICK);
+        Ok(())
+    }
+
+    /// A leader must commit a transaction that no member has yet.
+    fn require_service(&mut self, ticks: u64, incident: &str) -> Result<(), Violation> {
+        let known = self.world.up().into_iter().map(|id| self.log_end(id)).max().unwrap_or_default();
+        let has_committed = |world: &World| {
+            world
+                .up()
+                .into_iter()
+                .filter_map(|id| world.facts(id))
+                .any(|facts| facts.role == Role::Leading && facts.serving && facts.zxid_committed > known)
+        };
+        self.require(ticks, &format!("{incident}, and no write is committed"), has_committed)
+    }
+
+    fn require(&mut self, ticks: u64, fault: &str, holds: impl Fn(&World) -> bool) -> Result<(), Violation> {
+        if self.pass_until(ticks * TICK, holds) {
+            return Ok(());
+        }
+
+        let Options { init_limit, sync_limit, .. } = self.world.options;
+        let roles: Vec<_> =
+            self.world.up().into_iter().map(|id| (id, self.world.facts(id).map(|it| it.role))).collect();
+        Err(needless(&format!(
+            "{fault} in {ticks} ticks, with initLimit={init_limit} syncLimit={sync_limit}: {roles:?}"
+        )))
+    }
+
+    /// Returns true if the member has carried the act out.
+    fn ask(&mut self, id: i64, act: Act) -> bool {
+        let (answered, done) = (self.world.answered_acts, self.world.counters.acts);
+        self.world.ask(id, act);
+        self.pass_until(TICKS_TO_SERVE * TICK, |world| world.answered_acts > answered);
+        self.world.counters.acts > done
+    }
+
+    /// Returns true as soon as `done` is.
+    fn pass_until(&mut self, time: Nanos, done: impl Fn(&World) -> bool) -> bool {
+        let end = self.world.now() + time;
+        self.world.settle_network();
+        while !done(self.world) && self.world.now() < end && self.world.oracles.violation().is_none() {
+            self.world.run_until(end.min(self.world.now() + 10 * MS), |_| false);
+        }
+        done(self.world)
+    }
+
+    fn pass(&mut self, time: Nanos) {
+        self.pass_until(time, |_| false);
+    }
+
+    fn pause(&mut self, most_ms: u64) {
+        let time = self.prng.below(most_ms) * MS;
+        self.pass(time);
+    }
+
+    fn leader_and_follower(&mut self) -> (i64, i64) {
+        let leader = self.world.leaders().first().copied().unwrap_or(1);
+        let followers = self.world.options.machines().filter(|id| *id != leader).collect();
+        (leader, self.shuffled(followers)[0])
+    }
+
+    fn log_end(&self, id: i64) -> Zxid {
+        self.world.facts(id).unwrap_or_default().zxid_appended
+    }
+
+    const fn quorum(&self) -> usize {
+        self.world.options.voters as usize / 2 + 1
+    }
+
+    fn shuffled(&mut self, mut ids: Vec<i64>) -> Vec<i64> {
+        ids.sort_by_cached_key(|_| self.prng.below(1_000));
+        ids
+    }
+}
+
+fn resync() -> Act {
+    Act::Resync { reason: "a user asked for it".into() }
+}
+
+fn needless(text: &str) -> Violation {
+    Violation::new("NoNeedlessWait", text)
+}

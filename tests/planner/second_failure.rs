@@ -1,0 +1,202 @@
+//! The oracle for needless waiting. The operator empties a member, and other voters fail before it has the leader's data. The
+//! survivors provably have each commit, so writes must return in time, without a user, a deleted volume or an alarm.
+
+use zk_crd::{RESYNC, ZkEnsemble};
+use zk_member_api::SetAside;
+use zk_plan::{History, MemberFacts, MemberId, Observed, Plan, Timestamp, plan};
+
+use crate::beginnings::all_facts;
+use crate::disk::with_volumes;
+use crate::fake::{Fake, Mutant, State, TICK};
+use crate::progress::heal_by_status;
+use crate::random::Random;
+use crate::rollout_mutants::failure;
+
+const SECONDS_TO_SERVE: i64 = 30;
+/// Ticks until a healthy ensemble has begun what a user asks for. Its members may first have to settle.
+const TICKS_TO_BEGIN: u32 = 40;
+
+/// Gives the operator a reason to empty a member.
+type Request = fn(&mut Fake);
+
+const REQUESTS: [Request; 3] = [changes_class, deletes_claims, asks_for_resync];
+
+fn changes_class(fake: &mut Fake) {
+    fake.spec().storage.storage_class_name = Some("new".to_owned());
+}
+
+/// Each member has the harmless old data that a change of leader can leave.
+fn deletes_claims(fake: &mut Fake) {
+    fn has_cut_writes(facts: &mut MemberFacts) {
+        let name = "cut-100000007".to_owned();
+        facts.set_aside = Some(vec![SetAside { name, reason: String::new(), only_copy: true }]);
+    }
+
+    for (id, member) in &mut fake.members {
+        member.lie = Some(has_cut_writes);
+        fake.volumes.entry(*id).and_modify(|volume| volume.is_deleted = true);
+    }
+}
+
+fn asks_for_resync(fake: &mut Fake) {
+    let follower = fake.wanted().voters.into_iter().find(|id| Some(*id) != fake.leader).expect("a follower");
+    fake.annotate(RESYNC, &format!("{follower}@{}", fake.now));
+}
+
+/// The member that takes no part because of the operator, once its old pod is gone.
+fn emptied(fake: &Fake) -> Option<MemberId> {
+    let (id, _) = fake.members.iter().find(|(_, member)| {
+        let is_away = member.store.no_history || member.store.fenced.is_some();
+        is_away && !matches!(member.state, State::Terminating(_))
+    })?;
+    Some(*id)
+}
+
+/// Runs until the operator has seen the emptied member once.
+fn await_emptied(fake: &mut Fake) -> MemberId {
+    for _ in 0..TICKS_TO_BEGIN {
+        let id = emptied(fake);
+        if let Some(id) = id.filter(|id| fake.members[id].store.fenced.is_some()) {
+            // The next pass would begin the resync.
+            return id;
+        }
+        fake.pass();
+        if let Some(id) = id {
+            return id;
+        }
+        fake.tick();
+    }
+    panic!("the operator does not begin what a healthy ensemble allows:\n{}", fake.picture());
+}
+
+/// `fake` must be healthy, and have volumes.
+fn play(fake: &mut Fake, request: Request, random: &mut Random) {
+    fake.pass();
+    request(fake);
+    let id = await_emptied(fake);
+    for _ in 0..random.ticks(3) {
+        fake.pass();
+        fake.tick();
+    }
+
+    // A pod that has a deleted claim keeps it while its node is away, so these members only stand still.
+    let members = fake.wanted();
+    let mut others: Vec<MemberId> = members.voters.iter().copied().filter(|other| *other != id).collect();
+    others.sort_by_cached_key(|_| random.below(100));
+    let ticks = u32::try_from(SECONDS_TO_SERVE / TICK).expect("few ticks");
+    for other in others.into_iter().take(members.voters.len() - members.quorum()) {
+        fake.hang(other, 2 * ticks);
+    }
+    // The operator may have run on one of their nodes.
+    fake.history = History::default();
+
+    let volumes = fake.volumes.clone();
+    for _ in 0..ticks {
+        let status = fake.pass().status;
+        let command = fake.next_command().unwrap_or_default();
+        assert!(!command.contains("recover") && !command.contains("trust"), "a needless command: {command}");
+        assert_eq!(status.lost_writes, None);
+        fake.tick();
+    }
+    assert!(fake.leader.is_some(), "a quorum with each commit does not serve:\n{}", fake.picture());
+    assert!(
+        volumes.iter().all(|(id, old)| fake.volumes[id].created_at == old.created_at),
+        "a volume is gone"
+    );
+
+    assert_eq!(heal_by_status(fake), [""; 0]);
+}
+
+/// A part of each walk that ends with more than one voter, and with servers that can take a bound.
+pub(crate) fn strikes(fake: &mut Fake, seed: u64) {
+    if fake.wanted().voters.len() > 1 && fake.compares {
+        let mut random = Random::new(seed.rotate_left(16));
+        fake.ensemble.metadata.annotations = None;
+        play(fake, random.pick(&REQUESTS), &mut random);
+    }
+}
+
+#[test]
+fn writes_return_after_a_failure_beside_an_emptied_member() {
+    for request in REQUESTS {
+        for seed in 0..4 {
+            play(&mut with_volumes(None), request, &mut Random::new(seed));
+        }
+    }
+}
+
+/// Fault: the status offered only `recover`, which deleted the volume of the intact member.
+#[test]
+fn an_ensemble_that_may_lack_a_commit_is_offered_the_command_that_deletes_nothing() {
+    let mut fake = with_volumes(None);
+    fake.disks.are_local = true;
+    fake.wipe(MemberId(2));
+    fake.lose_node(MemberId(1));
+
+    assert_eq!(fake.run(40).status.leader, None);
+    let trust = "kubectl exec zoo-2 -c zookeeper -- zk-server trust /etc/zookeeper/zoo.cfg";
+    assert_eq!(fake.next_command().as_deref(), Some(trust));
+
+    fake.obey(trust);
+    assert_eq!(fake.run(10).status.leader.as_deref(), Some("zoo-3"));
+    assert_eq!(fake.acts(), [""; 0]);
+}
+
+/// The member joins, acknowledges writes, and loses its volume, all while the operator is away.
+fn second_process_is_empty(fake: &mut Fake) {
+    fake.delete(MemberId(2));
+    fake.run(1);
+    (0..10).for_each(|_| fake.tick());
+    fake.wipe(MemberId(2));
+    fake.hang(MemberId(1), 100);
+    fake.run(15);
+}
+
+#[test]
+fn a_bound_holds_only_for_the_process_that_it_was_recorded_for() {
+    let mut fake = with_volumes(None);
+    second_process_is_empty(&mut fake);
+    assert_eq!(fake.leader, None);
+}
+
+fn records_no_bound(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) -> Plan {
+    let mut observed = observed.clone();
+    all_facts(&mut observed).for_each(|facts| facts.zxid_appended = None);
+    plan(ensemble, &observed, now)
+}
+
+fn sees_no_restart(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) -> Plan {
+    let mut observed = observed.clone();
+    observed.members.values_mut().for_each(|member| member.restarts = 0);
+    plan(ensemble, &observed, now)
+}
+
+fn any_old_data_stops_a_rescue(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) -> Plan {
+    let mut planned = plan(ensemble, observed, now);
+    let has_old_data =
+        |id| observed.members[&id].facts.as_ref().is_some_and(|facts| facts.set_aside.is_some());
+    planned.steps.retain(|step| !matches!(step, zk_plan::Step::Move { member, .. } if has_old_data(*member)));
+    planned
+}
+
+#[test]
+fn the_oracles_catch_a_planner_that_waits_too_long_or_too_little() {
+    let mutants: [(Mutant, Request, &str); 4] = [
+        (records_no_bound, |fake| play(fake, changes_class, &mut Random::new(0)), "does not serve"),
+        (records_no_bound, |fake| play(fake, asks_for_resync, &mut Random::new(0)), "does not serve"),
+        (
+            any_old_data_stops_a_rescue,
+            |fake| play(fake, deletes_claims, &mut Random::new(0)),
+            "does not begin",
+        ),
+        (sees_no_restart, second_process_is_empty, "lacks a write which it has acknowledged"),
+    ];
+    for (mutant, story, check) in mutants {
+        let message = failure(move || {
+            let mut fake = with_volumes(None);
+            fake.origin.mutant = Some(mutant);
+            story(&mut fake);
+        });
+        assert!(message.as_ref().is_some_and(|message| message.contains(check)), "{check}: {message:?}");
+    }
+}
