@@ -164,10 +164,9 @@ impl Step {
             Self::Initialize { beside: Some(beside), reason, .. } => {
                 format!("let {pod} begin empty beside {}: {reason}", names.of(*beside))
             }
-            Self::BoundVote { bound, .. } => format!(
-                "let {pod} vote without data: it has acknowledged nothing after {} on its old volume",
-                bound.zxid
-            ),
+            Self::BoundVote { bound, .. } => {
+                format!("let {pod} vote without data: it has acknowledged nothing after {}", bound.zxid)
+            }
             Self::Promote { .. } => format!("promote {pod}: no old voter runs"),
             Self::Replace { reason, .. } => format!("give {pod} a new volume: {reason}"),
             Self::Move { reason, .. } => format!("move {pod} to a new volume: {reason}"),

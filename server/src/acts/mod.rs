@@ -333,6 +333,8 @@ pub(crate) fn answer(done: Done) -> Value {
         Done::TrustedFiles(Trusted { last, logged, kept }) => {
             let known = if logged > last {
                 format!("the transactions after {last} up to {logged}")
+            } else if last.0 == 0 {
+                "any writes that this member had before it lost its data".to_owned()
             } else {
                 format!("any writes after {last}")
             };

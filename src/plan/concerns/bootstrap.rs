@@ -121,6 +121,15 @@ impl Bootstrap<'_> {
         if has_volume && is_stuck {
             return format!("{seat} has yet to answer, and its volume may have data: make its pod start");
         }
+
+        let created = self.ensemble.metadata.creation_timestamp.as_ref().map(|time| time.0);
+        let has_older_claim = self.observed.volumes_of(seat.id).any(|claim| Some(claim.created_at) < created);
+        if has_older_claim && is_stuck {
+            return format!(
+                "{seat} has yet to answer, and its PVC is older than this resource, so it may get a volume with data: let the PVC \
+                 bind, or delete the PVC and the pod"
+            );
+        }
         format!("{seat} has yet to answer")
     }
 

@@ -55,7 +55,7 @@ pub(crate) const CAUGHT_BY: &[(&str, u64)] = &[
     ("goes_on_without_alarm", ADMIN_SEEDS + 39),
     ("floor_ignored", ADMIN_SEEDS + 339),
     ("absent_voter_gets_init_limit", OUTAGE_SEEDS + 2),
-    ("leader_waits_for_lost_voters", OUTAGE_SEEDS),
+    ("leader_waits_for_lost_voters", OUTAGE_SEEDS + 2),
     ("leader_gives_voters_sync_limit", OUTAGE_SEEDS + 103),
     ("snap_bounds_nothing", OUTAGE_SEEDS),
     ("snap_frees_the_vote", OUTAGE_SEEDS + 37),
