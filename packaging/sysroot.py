@@ -25,7 +25,9 @@ class Sysroot:
     def find(self, path: str) -> tuple[str, Path]:
         """The package that has the file, and the file. Packages differ in whether they put it below /usr."""
         short = path.lstrip("/").removeprefix("usr/")
-        for found in sorted([*self.folder.glob(f"*/{short}"), *self.folder.glob(f"*/usr/{short}")]):
+        places = [package / prefix / short for package in self.folder.iterdir() for prefix in ("", "usr")]
+        # A link into another package dangles here, and `glob` of Python 3.11 would skip it.
+        for found in sorted(filter(os.path.lexists, places)):
             package = found.relative_to(self.folder).parts[0]
             if found.is_symlink():
                 inside = found.parent.relative_to(self.folder / package)

@@ -120,6 +120,18 @@ def check_host():
     for path in (KUBERNETES, HERE):
         if any(path.is_relative_to(hidden) for hidden in HIDDEN):
             sys.exit(f"{path}: machines hide {', '.join(HIDDEN)} behind their own; choose another place (ZKE_CACHE)")
+    if drops_bridged_packets():
+        sys.exit(
+            "no node could reach the control plane: iptables drops forwarded packets, as after the start of Docker, and bridges use iptables. "
+            "Run `iptables -P FORWARD ACCEPT`, or `sysctl net.bridge.bridge-nf-call-iptables=0`"
+        )
+
+
+def drops_bridged_packets() -> bool:
+    setting = Path("/proc/sys/net/bridge/bridge-nf-call-iptables")
+    if not setting.exists() or setting.read_text().strip() != "1" or not shutil.which("iptables"):
+        return False
+    return "-P FORWARD DROP" in subprocess.run(["iptables", "-S", "FORWARD"], capture_output=True, text=True).stdout
 
 
 def boot_node(node):

@@ -52,7 +52,7 @@ apt_update() {
 apt_install() {
   [ $# -eq 0 ] && return 0
   have apt-get || die "missing: $*; this machine has no apt-get, so install them by hand"
-  [ "$(id -u)" = 0 ] || die "missing: $*; run as root, or first: apt-get install $*"
+  [ "$(id -u)" = 0 ] || die "missing: $*; run 'sudo apt-get install $*', and then this command again without sudo"
   apt_update
   say "apt-get install $*"
   DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "$@" >/dev/null ||

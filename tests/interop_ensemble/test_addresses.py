@@ -1,5 +1,6 @@
 """Host names with several addresses. Each server gets its own `/etc/hosts` in a mount namespace."""
 
+import os
 import socket
 import subprocess
 from collections.abc import Callable
@@ -26,11 +27,13 @@ def accepts(host: str, port: int) -> bool:
 def own_hosts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     hosts = tmp_path / "hosts"
     hosts.write_text(f"{HOSTS}127.0.0.1 {socket.gethostname()}\n")
+    # In a user namespace, root could not enter the private home of another user, where CI keeps the checkout.
+    user_namespace = [] if os.geteuid() == 0 else ["--map-root-user"]
     # Without RESOLV_MULTI, the machine's host.conf decides whether a name may have two lines.
-    prefix = ["env", "RESOLV_MULTI=on", "unshare", "--map-root-user", "--mount", "sh", "-c", 'mount --bind "$0" /etc/hosts && exec "$@"', str(hosts)]
+    prefix = ["env", "RESOLV_MULTI=on", "unshare", *user_namespace, "--mount", "sh", "-c", 'mount --bind "$0" /etc/hosts && exec "$@"', str(hosts)]
     found = subprocess.run([*prefix, "getent", "ahosts", "both"], capture_output=True, text=True)
     if not {"::1", "127.0.0.1"} <= set(found.stdout.split()):
-        pytest.skip(f"needs a user namespace and IPv6: {found.stderr}")
+        pytest.skip(f"needs a mount namespace and IPv6: {found.stderr}")
     command = servers.command
     monkeypatch.setattr(servers, "command", lambda impl, config: [*prefix, *command(impl, config)])
 
