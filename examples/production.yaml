@@ -68,6 +68,8 @@ spec:
   metrics:
     # This needs the Prometheus Operator. Remove it if the chart has metrics.podMonitor.enabled, which scrapes the members of all ensembles.
     podMonitor: true
+    # kube-prometheus-stack selects only monitors with the name of its Helm release.
+    labels: { release: kube-prometheus-stack }
   config:
     # No ACL applies to this user, so it can repair any ACL.
     superUser: admin

@@ -79,8 +79,11 @@ tests:
   - name: WritesCut
     interval: 1m
     input_series:
-      - series: 'last_cut_timestamp_seconds{namespace="prod", pod="zoo-0"}'
-        values: '0x5 360x70'
+      # The pod gets another address, and that is no second alert.
+      - series: 'last_cut_timestamp_seconds{namespace="prod", pod="zoo-0", instance="10.0.0.1:8080"}'
+        values: '0x5 360'
+      - series: 'last_cut_timestamp_seconds{namespace="prod", pod="zoo-0", instance="10.0.0.2:8080"}'
+        values: '_x7 360x70'
     alert_rule_test:
       - alertname: WritesCut
         eval_time: 4m

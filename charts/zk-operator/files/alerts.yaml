@@ -217,7 +217,12 @@ groups:
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#memorydamaged
 
       - alert: WritesCut
-        expr: time() - (max_over_time(last_cut_timestamp_seconds[1h]) > 0) < 3600
+        # A pod has another `instance` after each restart. A server outside of Kubernetes has only that label.
+        expr: |
+          time() - (
+            max by (namespace, ensemble, pod) (max_over_time(last_cut_timestamp_seconds{pod!=""}[1h]) > 0)
+            or max_over_time(last_cut_timestamp_seconds{pod=""}[1h]) > 0
+          ) < 3600
         labels:
           severity: info
         annotations:
