@@ -4390,8 +4390,8 @@ spec:
                       rule: self.all(range, isCIDR(range) && cidr(range).masked() in [cidr(range)])
                   perMember:
                     description: |-
-                      A Service for each member, beside the one for all members. With it, clients outside of the cluster can list every member in
-                      their connect string. The Service of member 1 is NAME-member-1. The field describes one Service, and each member gets it.
+                      Exposes the Service of each member, which otherwise has the type `ClusterIP`. With it, clients outside of the cluster can list
+                      every member in their connect string. The Service of member 1 is NAME-member-1. The field describes one Service, and each member gets it.
                     nullable: true
                     properties:
                       annotations:
@@ -4992,8 +4992,8 @@ spec:
                 type: object
               connectionString:
                 description: |-
-                  A connection string with each member that the spec asks for. With it, a client gets past a lost node to which the
-                  Service still leads. It has the port for TLS if `spec.tls.client.plaintext` is false.
+                  A connection string with each member that the spec asks for. It names each member by its own Service, or by its pod if that
+                  Service is missing or the certificate lacks its name. It has the port for TLS if `spec.tls.client.plaintext` is false.
                 nullable: true
                 type: string
               disk:
@@ -5130,6 +5130,24 @@ spec:
                       description: When its claim was created.
                       format: date-time
                       type: string
+                    lastCommit:
+                      description: |-
+                        The last commit that it knew when the operator fenced it. The pod stays in the list until the operator has compared that
+                        with the history of a quorum.
+                      nullable: true
+                      properties:
+                        beganMs:
+                          description: >-
+                            The time in the first transaction of its epoch, in Unix milliseconds. It tells
+                            two epochs with the same number apart.
+                          format: int64
+                          nullable: true
+                          type: integer
+                        zxid:
+                          default: ""
+                          description: Its zxid.
+                          type: string
+                      type: object
                     member:
                       description: The id of its member.
                       format: int64

@@ -30,8 +30,9 @@ serverImage:
   # Tag for ensembles without `spec.version`. If it is empty, the tag is the operator's own version.
   tag: ""
 
-# Number of operator pods. One is enough, because ensembles serve without their operator. Further replicas wait for the lease.
-replicas: 1
+# Number of operator pods. If it is not set, there are two, or one without the lease. The second takes over within 20 s if the node of
+# the first is lost. An ensemble that loses a voter with that node may need the operator to get its quorum back.
+replicas: null
 
 # The lease that lets one operator pod act at a time.
 leaderElection:
@@ -172,9 +173,10 @@ securityContext:
 
 # Labels that the operator's node must have.
 nodeSelector: {}
-# Affinity of the operator's pods.
+# Affinity of the operator's pods. If it is empty, they prefer different nodes and zones.
 affinity: {}
-# Tolerations of the operator's pods.
+# Tolerations of the operator's pods. With the lease, the chart adds those that move the operator off a lost node after 15 s instead of
+# five minutes, unless you list your own for these taints.
 tolerations: []
 # Topology spread constraints of the operator's pods.
 topologySpreadConstraints: []

@@ -83,8 +83,8 @@ pub struct ServiceSpec {
     /// With `PreferClose`, a client connects to a member in its own zone, if one there is ready.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub traffic_distribution: Option<TrafficDistribution>,
-    /// A Service for each member, beside the one for all members. With it, clients outside of the cluster can list every member in
-    /// their connect string. The Service of member 1 is NAME-member-1. The field describes one Service, and each member gets it.
+    /// Exposes the Service of each member, which otherwise has the type `ClusterIP`. With it, clients outside of the cluster can list
+    /// every member in their connect string. The Service of member 1 is NAME-member-1. The field describes one Service, and each member gets it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub per_member: Option<MemberServiceSpec>,
 }

@@ -40,8 +40,8 @@ pub struct ZkEnsembleStatus {
     pub synced: i32,
     /// Label selector of the voters' pods, for the scale subresource.
     pub selector: String,
-    /// A connection string with each member that the spec asks for. With it, a client gets past a lost node to which the
-    /// Service still leads. It has the port for TLS if `spec.tls.client.plaintext` is false.
+    /// A connection string with each member that the spec asks for. It names each member by its own Service, or by its pod if that
+    /// Service is missing or the certificate lacks its name. It has the port for TLS if `spec.tls.client.plaintext` is false.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub connection_string: Option<String>,
     /// Name of the member that leads.
@@ -213,6 +213,10 @@ pub struct LostPod {
     pub address: String,
     /// When its claim was created.
     pub claimed_at: Time,
+    /// The last commit that it knew when the operator fenced it. The pod stays in the list until the operator has compared that
+    /// with the history of a quorum.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_commit: Option<LastCommit>,
 }
 
 /// A command for the user.

@@ -8,6 +8,7 @@ use anyhow::{Context as _, bail, ensure};
 use clap::Parser as _;
 use zk_crd::{MemberStatus, RECOVER, Reason, ZkEnsemble, ZkEnsembleStatus};
 use zk_plain::Plain;
+use zk_plan::status::text::out_of_date;
 use zk_plan::{Timestamp, Zxid};
 
 use super::cli::{Cli, Command, MemberRequest, RecoverArgs, Scope};
@@ -15,6 +16,7 @@ use super::cluster::Cluster;
 use super::edits::{Edit, chooses_data, hint, member, seconds, serves};
 use super::incident;
 use super::retain::Volumes;
+use super::status::read_pods;
 
 /// The explanation that the user has to confirm.
 fn warning(ensemble: &ZkEnsemble, survivor: &str) -> anyhow::Result<String> {
@@ -100,12 +102,21 @@ fn is_silent_voter(member: &MemberStatus) -> bool {
 /// Asks the user to type the ensemble's name. Then it keeps the volumes that the recovery may replace.
 ///
 /// # Errors
-/// The user typed another word, there is nothing to recover, or the API server refused.
+/// The user typed another word, the status is out of date, there is nothing to recover, or the API server refused.
 pub(super) async fn prepare(
     cluster: &Cluster,
     ensemble: &ZkEnsemble,
     args: &RecoverArgs,
 ) -> anyhow::Result<()> {
+    // An old status may name the wrong survivor, and no operator would carry out the request.
+    let pods = read_pods(cluster, Some(ensemble.name()), false).await;
+    if let Some(why) = out_of_date(ensemble, &pods, Timestamp::now()) {
+        bail!(
+            "the status of {} is out of date, and a recovery needs the operator.\n  {why}",
+            ensemble.name()
+        );
+    }
+
     let members = ensemble.status.iter().flat_map(|status| &status.members);
     let silent = members.filter(|member| is_silent_voter(member)).map(|member| member.name.as_str());
     let volumes = Volumes::of(cluster, silent).await;

@@ -26,7 +26,7 @@ const PODS_EVERY: Duration = Duration::from_secs(10);
 const PODS_LIMIT: Duration = Duration::from_secs(5);
 
 /// The pods of the ensembles. The list is empty after an error, because a user may have rights only for ensembles.
-async fn read_pods(cluster: &Cluster, name: Option<&str>, everywhere: bool) -> Vec<Pod> {
+pub(super) async fn read_pods(cluster: &Cluster, name: Option<&str>, everywhere: bool) -> Vec<Pod> {
     let api: Api<Pod> = if everywhere { Api::all(cluster.client.clone()) } else { cluster.api() };
     let instance = name.map(|name| format!(",{INSTANCE}={name}")).unwrap_or_default();
     let ours = ListParams::default().labels(&format!("{MANAGED_BY}={MANAGER}{instance}")).match_any();

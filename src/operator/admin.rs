@@ -1,6 +1,7 @@
 //! The operator's HTTP port: `/live`, `/ready`, `/metrics`, and the status page at `/`.
 
 mod access;
+mod standby;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,6 +18,7 @@ use tokio::net::TcpListener;
 use zk_http::Limits;
 
 pub use self::access::Access;
+pub use self::standby::StandbyEnsembles;
 use crate::metrics::Metrics;
 use crate::page;
 
@@ -34,6 +36,8 @@ pub struct Report {
     pub metrics: Arc<Metrics>,
     /// Decides who may see the metrics and the status page. Without it, everyone may.
     pub access: Option<Arc<Access>>,
+    /// The source of the status page while another replica has the lease.
+    pub standby: Option<Arc<StandbyEnsembles>>,
 }
 
 /// Serves the port without end.
@@ -48,8 +52,12 @@ pub async fn serve(listener: TcpListener, report: Report) {
     zk_http::serve("admin port", listener, router, LIMITS, async |socket, _, _| Ok((socket, ()))).await;
 }
 
-async fn status(State(report): State<Report>) -> Html<String> {
-    Html(page::render(&report.metrics.ensembles()))
+async fn status(State(report): State<Report>) -> Result<Html<String>, (StatusCode, String)> {
+    let ensembles = match report.standby.as_ref().filter(|_| !report.metrics.is_leading()) {
+        Some(standby) => standby.get().await.map_err(|why| (StatusCode::SERVICE_UNAVAILABLE, why))?,
+        None => report.metrics.ensembles(),
+    };
+    Ok(Html(page::render(&ensembles)))
 }
 
 async fn live(State(report): State<Report>) -> (StatusCode, String) {

@@ -31,7 +31,7 @@ use zk_plan::was_upgrading;
 use self::reconcile::{Guarded, again, pass};
 use self::shared::Shared;
 use crate::admin;
-use crate::admin::{Access, Report};
+use crate::admin::{Access, Report, StandbyEnsembles};
 use crate::args::RunArgs;
 use crate::kube::lease::Elector;
 use crate::kube::{Cache, Cluster, PAGE_SIZE, UpgradeSlots, api_message, watch_nodes};
@@ -54,7 +54,8 @@ pub async fn run(args: RunArgs) -> anyhow::Result<()> {
     let client = metrics.watches.client().await;
     let client = client.context("no cluster: neither a service account nor a kubeconfig")?;
     let access = args.admin_authentication.then(|| Arc::new(Access::new(client.clone())));
-    let report = Report { metrics, access };
+    let apis = scopes(&args.namespaces).into_iter().map(|scope| api(&client, scope)).collect();
+    let report = Report { metrics, access, standby: Some(Arc::new(StandbyEnsembles::new(apis))) };
     let listener = listen(&args.admin_address)
         .await
         .with_context(|| format!("--admin-address {} cannot be used", args.admin_address))?;
@@ -180,7 +181,8 @@ async fn look_after(client: &Client, args: &RunArgs, report: &Report, stop: watc
         let cache = Arc::new(Cache::default());
         let shared = Arc::new(Shared {
             cluster: Cluster::new(client.clone(), nodes.clone(), cache.clone(), upgrade_slots.clone())
-                .with_images(args.agent_image.clone(), args.server_image.clone()),
+                .with_images(args.agent_image.clone(), args.server_image.clone())
+                .with_missing_permissions(report.metrics.watches.missing_permissions.clone()),
             metrics: report.metrics.clone(),
             ensembles: Mutex::default(),
         });

@@ -17,5 +17,6 @@ pub mod kube;
 pub mod local;
 pub mod metrics;
 pub mod page;
+mod permissions;
 mod retries;
 pub mod watches;

@@ -117,6 +117,10 @@ impl Default for Metrics {
     }
 }
 
+fn lease_labels() -> Vec<(&'static str, String)> {
+    vec![("name", "zk-operator".to_owned())]
+}
+
 impl Metrics {
     /// All metrics in Prometheus' text format.
     ///
@@ -144,7 +148,13 @@ impl Metrics {
 
     /// Sets whether this replica leads.
     pub fn leads(&self, leads: bool) {
-        self.leading.get_or_create(&vec![("name", "zk-operator".to_owned())]).set(leads.into());
+        self.leading.get_or_create(&lease_labels()).set(leads.into());
+    }
+
+    /// Whether this process has the lease.
+    #[must_use]
+    pub fn is_leading(&self) -> bool {
+        self.leading.get(&lease_labels()).is_some_and(|gauge| gauge.get() == 1)
     }
 
     /// Records the start of a pass. The pass counts as active until the returned value is dropped.

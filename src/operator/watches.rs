@@ -9,6 +9,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
+use http_body_util::{BodyExt as _, Either, Full, Limited};
+use hyper::body::Bytes;
 use hyper::header::RETRY_AFTER;
 use hyper::{HeaderMap, Method, Request, Response, StatusCode};
 use kube::client::{Body, ClientBuilder};
@@ -17,7 +19,10 @@ use parking_lot::Mutex;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
 use prometheus_client::metrics::MetricType;
+use tower::BoxError;
 use tower::layer::layer_fn;
+
+use crate::permissions::MissingPermissions;
 
 /// How long a watch may be out of date before a ready operator becomes unready. A restart of the API server must not
 /// make it unready, and neither must the first lists after it got the lease.
@@ -28,10 +33,16 @@ const ANSWER: Duration = Duration::from_secs(5);
 const RETRY_AFTER_MAX: u64 = 60;
 /// The maximum number of watches that `/ready` names.
 const MAX_NAMED: usize = 10;
+/// The longest answer with the status 403 that is read.
+const REFUSAL_MAX_BYTES: usize = 1 << 20;
 
 /// The expected watches and their state.
 #[derive(Debug, Default)]
-pub struct Watches(Mutex<State>);
+pub struct Watches {
+    state: Mutex<State>,
+    /// What RBAC has refused to the client of [`Self::client`].
+    pub missing_permissions: Arc<MissingPermissions>,
+}
 
 #[derive(Debug, Default)]
 struct State {
@@ -182,7 +193,7 @@ impl Watches {
 
     /// Records that the API server answers and has the resource's definition.
     pub fn reached(&self) {
-        self.0.lock().reached = true;
+        self.state.lock().reached = true;
     }
 
     /// Expects a watch of this kind from now on, in one namespace or in all.
@@ -197,7 +208,7 @@ impl Watches {
 
     /// Expects no watch any more, because the operator has stopped them.
     pub fn expect_none(&self) {
-        self.0.lock().all.clear();
+        self.state.lock().all.clear();
     }
 
     fn add<K: Resource<DynamicType = ()>>(&self, namespace: Option<&str>, optional: bool) {
@@ -210,18 +221,18 @@ impl Watches {
             list_fails_since: None,
             watch_fails_since: Some(Instant::now()),
         };
-        self.0.lock().all.insert(K::url_path(&(), namespace), watch);
+        self.state.lock().all.insert(K::url_path(&(), namespace), watch);
     }
 
     /// How long passes have to wait, because the API server has sent `Retry-After`. A later request of a pass could rest on
     /// old facts, so the pause comes before the pass.
     pub fn retry_after(&self) -> Option<Duration> {
-        self.0.lock().retry_at?.checked_duration_since(Instant::now())
+        self.state.lock().retry_at?.checked_duration_since(Instant::now())
     }
 
     /// Why the operator is not ready. None if it is.
     pub fn missing(&self) -> Option<String> {
-        let mut state = self.0.lock();
+        let mut state = self.state.lock();
         let missing = state.missing(Instant::now());
         state.ready = missing.is_none();
         missing
@@ -233,7 +244,7 @@ impl Collector for Watches {
         let help = "Whether the watch of this kind of objects is current";
         let mut metric =
             encoder.encode_descriptor("zk_operator_watch_current", help, None, MetricType::Gauge)?;
-        for watch in self.0.lock().all.values() {
+        for watch in self.state.lock().all.values() {
             let mut labels = vec![("resource", watch.resource.clone())];
             labels.extend(watch.namespace.clone().map(|namespace| ("namespace", namespace)));
             metric.encode_family(&labels)?.encode_gauge(&i64::from(watch.lacks_since().is_none()))?;
@@ -251,26 +262,41 @@ struct Observed<S> {
 impl<S, B> tower::Service<Request<Body>> for Observed<S>
 where
     S: tower::Service<Request<Body>, Response = Response<B>>,
+    S::Error: Into<BoxError>,
     S::Future: Send + 'static,
+    B: hyper::body::Body<Data = Bytes> + Send + 'static,
+    B::Error: Into<BoxError>,
 {
-    type Response = S::Response;
-    type Error = S::Error;
-    type Future = BoxFuture<'static, Result<S::Response, S::Error>>;
+    type Response = Response<Either<B, Full<Bytes>>>;
+    type Error = BoxError;
+    type Future = BoxFuture<'static, Result<Self::Response, BoxError>>;
 
-    fn poll_ready(&mut self, context: &mut std::task::Context<'_>) -> std::task::Poll<Result<(), S::Error>> {
-        self.inner.poll_ready(context)
+    fn poll_ready(&mut self, context: &mut std::task::Context<'_>) -> std::task::Poll<Result<(), BoxError>> {
+        self.inner.poll_ready(context).map_err(Into::into)
     }
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
         let (asked, watches) = (Asked::by(&request), Arc::clone(&self.watches));
-        watches.0.lock().asked(&asked, Instant::now());
+        watches.state.lock().asked(&asked, Instant::now());
         let answer = self.inner.call(request);
         Box::pin(async move {
-            let answer = answer.await?;
-            let mut state = watches.0.lock();
-            state.answered(&asked, answer.status());
-            state.note_pause(&asked, answer.headers(), Instant::now());
-            Ok(answer)
+            let answer = answer.await.map_err(Into::into)?;
+            {
+                let mut state = watches.state.lock();
+                state.answered(&asked, answer.status());
+                state.note_pause(&asked, answer.headers(), Instant::now());
+            }
+            if answer.status() != StatusCode::FORBIDDEN {
+                return Ok(answer.map(Either::Left));
+            }
+
+            // Only the message tells a missing permission from the refusal of a quota or of admission.
+            let (head, body) = answer.into_parts();
+            let body = Limited::new(body, REFUSAL_MAX_BYTES).collect().await?.to_bytes();
+            if let Ok(status) = serde_json::from_slice::<kube::core::Status>(&body) {
+                watches.missing_permissions.record(&status.message, Instant::now());
+            }
+            Ok(Response::from_parts(head, Either::Right(Full::new(body))))
         })
     }
 }
@@ -328,7 +354,7 @@ mod tests {
         assert!(watches.missing().expect("a reason").contains("not reached yet"));
         watches.reached();
         assert_eq!(watches.missing(), None, "a standby has no watches");
-        *watches.0.lock() = State { reached: true, ..State::default() };
+        *watches.state.lock() = State { reached: true, ..State::default() };
         watches.expect::<Pod>(None);
         watches.expect_if_allowed::<Node>();
         let missing = || watches.missing().unwrap_or_default();
@@ -385,7 +411,7 @@ mod tests {
         let watches = Watches::default();
         watches.reached();
         ["gone", "prod"].into_iter().for_each(|namespace| watches.expect::<Pod>(Some(namespace)));
-        let mut state = watches.0.into_inner();
+        let mut state = watches.state.into_inner();
         let mut answer = |namespace: &str, status| {
             let asked =
                 Asked { path: format!("/api/v1/namespaces/{namespace}/pods"), reads: true, watches: true };
@@ -403,7 +429,7 @@ mod tests {
         let watches = Watches::default();
         watches.reached();
         watches.expect::<Pod>(Some("prod"));
-        let mut state = watches.0.into_inner();
+        let mut state = watches.state.into_inner();
         let asked = |watches| Asked { path: "/api/v1/namespaces/prod/pods".to_owned(), reads: true, watches };
         let (list, watch) = (asked(false), asked(true));
         let at = Instant::now();

@@ -9,6 +9,7 @@ use zk_crd::{ConditionExt as _, Tenant, ZkEnsemble, ZkNode, ZkNodeStatus};
 use zk_member_api::{ChrootState, Claimant, Limits};
 
 use super::layout::{Layout, POD_SECURE_PORT};
+use crate::connection::{connection_string, is_service_published};
 use crate::membership::Membership;
 use crate::template::secrets::client_tls;
 
@@ -182,7 +183,8 @@ pub fn connection(node: &ZkNode, ensemble: &ZkEnsemble) -> BTreeMap<String, Stri
         (ensemble.metadata.namespace.clone().unwrap_or_default(), ensemble.spec.cluster_domain.clone());
     let service = format!("{name}.{namespace}.svc.{domain}");
     let (layout, wanted) = (Layout::Cluster { namespace, domain }, Membership::wanted(&ensemble.spec));
-    let members = |secure| layout.connection(name, wanted.ids(), secure);
+    let has_service = |id| is_service_published(ensemble, id);
+    let members = |secure| connection_string(ensemble, &layout, wanted.ids(), secure, has_service);
     let mut data = BTreeMap::from([("ZOOKEEPER_CHROOT".to_owned(), path.clone())]);
     for (key, plain, secure) in [
         (CONNECTION_KEY, format!("{service}:2181"), format!("{service}:{POD_SECURE_PORT}")),
@@ -408,6 +410,21 @@ mod tests {
         let (mut earlier, present) = (with(json!({})), with(json!({ "replicas": 5 })));
         earlier.retain(|key, _| !key.contains("MEMBERS"));
         assert!(is_same_connection(&earlier, &present) && !is_same_connection(&data, &present));
+    }
+
+    #[test]
+    fn the_config_map_has_the_services_that_the_ensemble_publishes() {
+        let hosts =
+            "zoo-member-1.n.svc.cluster.local:2181,zoo-observer-0.zoo-headless.n.svc.cluster.local:2181";
+        let ensemble = json!({
+            "metadata": { "name": "zoo", "namespace": "n" },
+            "spec": { "replicas": 1, "observers": 1 },
+            "status": { "connectionString": hosts },
+        });
+
+        let data = connection(&node(), &serde_json::from_value(ensemble).expect("a resource"));
+
+        assert_eq!(data["ZOOKEEPER_MEMBERS_HOSTS"], hosts);
     }
 
     #[test]

@@ -195,20 +195,6 @@ impl Layout {
         }
     }
 
-    /// The connection string with `members` of the ensemble `name`. `secure` chooses the ports for TLS.
-    pub(crate) fn connection(
-        &self,
-        name: &str,
-        members: impl Iterator<Item = MemberId>,
-        secure: bool,
-    ) -> String {
-        let server = |id| {
-            let Address { host, client_port, secure_port, .. } = self.address(name, id);
-            format!("{host}:{}", if secure { secure_port } else { client_port })
-        };
-        members.map(server).collect::<Vec<_>>().join(",")
-    }
-
     /// The file with the token that the operator needs for requests that change a member. None if the platform has no
     /// such file for all members.
     #[must_use]

@@ -19,6 +19,7 @@ pub mod admission;
 pub mod agent;
 pub mod chroot;
 mod concerns;
+mod connection;
 mod held_template;
 mod layout;
 mod membership;
@@ -52,13 +53,14 @@ pub use crate::observation::consistency::Consistency;
 pub use crate::observation::facts::{MemberFacts, discard_command, set_aside};
 pub use crate::observation::history::{Disk, History, NO_LEADER_GRACE_SECONDS};
 pub use crate::observation::loss::Loss;
-pub use crate::observation::memory_limit::TooSmall;
+pub use crate::observation::memory_limit::{MemoryRemedy, TooSmall};
 pub use crate::observation::observed::{
-    Ending, Node, Observed, ObservedMember, OldEnsemble, Process, Refusal, Room, UpgradeDelay, Volume,
+    Ending, MemberServices, Node, Observed, ObservedMember, OldEnsemble, Process, Refusal, Room,
+    UpgradeDelay, Volume, VolumeLimits,
 };
 pub use crate::observation::upgrade::{Upgrade, upgrade, was_upgrading};
 pub use crate::observation::view::{Leadership, Seat, Standing, View};
-pub use crate::template::certificates::issuers;
+pub use crate::template::certificates::{issuers, member_service};
 pub use crate::template::objects::{Awake, PendingRestarts};
 pub use crate::template::old_servers::old_pods;
 pub use crate::template::release::Release;

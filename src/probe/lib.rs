@@ -19,7 +19,7 @@ use zk_plan::MemberFacts;
 pub use self::acts::{act, act_for};
 pub use self::http::ProbeError;
 use self::http::Question;
-pub use self::tls::{MemberTls, provider};
+pub use self::tls::{MemberTls, host_names, provider};
 pub use self::transfer::{AdminPort, Seed, download};
 
 /// Longest time for a member to send its facts. It is short compared to the two samples that a rollout waits for, and

@@ -22,6 +22,8 @@ use tokio_rustls::rustls::{
 use tokio_rustls::{TlsConnector, rustls};
 use x509_cert::certificate::{CertificateInner, Raw};
 use x509_cert::der::{Decode as _, Encode as _};
+use x509_cert::ext::pkix::SubjectAltName;
+use x509_cert::ext::pkix::name::GeneralName;
 
 /// Makes TLS connections to one member.
 #[derive(Clone)]
@@ -63,6 +65,20 @@ impl MemberTls {
     pub(super) async fn connect(&self, socket: TcpStream) -> std::io::Result<TlsStream<TcpStream>> {
         self.connector.connect(self.host.clone(), socket).await
     }
+}
+
+/// The host names of the first certificate in the PEM file `certificate`. None if that cannot be read, or has no such names.
+#[must_use]
+pub fn host_names(certificate: &[u8]) -> Option<Vec<String>> {
+    let der = CertificateDer::from_pem_slice(certificate).ok()?;
+    let parsed = CertificateInner::<Raw>::from_der(&der).ok()?;
+    let (_, SubjectAltName(names)) = parsed.tbs_certificate().get_extension().ok()??;
+
+    let host = |name: GeneralName| match name {
+        GeneralName::DnsName(host) => Some(host.to_string()),
+        _ => None,
+    };
+    Some(names.into_iter().filter_map(host).collect())
 }
 
 /// The cryptography that rustls uses.

@@ -135,5 +135,22 @@ def test_no_argument_is_empty_with_the_values_of_the_first_release():
 
 def test_the_values_of_the_manual_turn_monitoring_on(tmp_path):
     (tmp_path / "values.yaml").write_text(block("../charts/zk-operator/README.md", "podMonitor"))
-    kinds = {found["kind"] for found in yaml.safe_load_all(render("--values", tmp_path / "values.yaml")) if found}
-    assert kinds >= {"ServiceMonitor", "PodMonitor", "PrometheusRule", "ConfigMap"}
+    labels = {found["kind"]: found["metadata"]["labels"] for found in objects("--values", tmp_path / "values.yaml")}
+    assert "ConfigMap" in labels
+    # Fault: kube-prometheus-stack selects by this label, and so loaded no alert.
+    assert {labels[kind].get("release") for kind in ("ServiceMonitor", "PodMonitor", "PrometheusRule")} == {"kube-prometheus-stack"}
+
+
+UNREACHABLE, NOT_READY = "node.kubernetes.io/unreachable", "node.kubernetes.io/not-ready"
+
+
+@pytest.mark.parametrize("setting, seconds", [
+    ("tolerations=null", {UNREACHABLE: 15, NOT_READY: 15}),
+    (f"tolerations[0].key={UNREACHABLE},tolerations[0].tolerationSeconds=90", {UNREACHABLE: 90, NOT_READY: 15}),
+    ("tolerations[0].operator=Exists", {None: None}),
+    ("leaderElection.enabled=false", {}),
+])  # fmt: skip
+def test_the_operator_leaves_a_lost_node_soon_unless_the_user_decides_or_there_is_no_lease(setting, seconds):
+    (deployment,) = (found for found in objects("--set=crds.install=false", "--set", setting) if found["kind"] == "Deployment")
+    tolerations = deployment["spec"]["template"]["spec"].get("tolerations", [])
+    assert {each.get("key"): each.get("tolerationSeconds") for each in tolerations} == seconds

@@ -1,10 +1,13 @@
-"""Who may see the operator's metrics and its status page."""
+"""Who may see the operator's metrics and its status page, and what the operator does without a permission."""
 
+import json
+import re
 from urllib.error import HTTPError
 
 import pytest
 from zkharness.kubernetes import kubectl
 from zkharness.operators import Operator
+from zkharness.resources import ZkEnsemble
 from zkharness.servers import wait_until
 
 
@@ -38,3 +41,23 @@ def test_only_users_who_may_get_them_see_metrics_and_page(crd, namespace, role, 
         wait_until(lambda: seen("/", **token) == 200, 30, "the page is shown", pause_s=0.5)
     finally:
         operator.stop()
+
+
+@pytest.mark.parametrize("resource, verb", [("secrets", "get"), ("statefulsets", "patch")], ids=["to-observe", "to-act"])
+def test_the_status_names_a_missing_permission_until_the_role_has_it(operator, namespace, resource, verb):
+    operator.expects_refusals = True
+    zoo = ZkEnsemble(namespace, replicas=1).apply().wait_rolled_out()
+    (role,) = (role for name, role in namespace.list("roles").items() if "lease" not in name)
+
+    def set_rules(rules):
+        namespace.kubectl("patch", "role", role["metadata"]["name"], "--type=merge", "-p", json.dumps({"rules": rules}))
+
+    set_rules([rule | {"verbs": sorted(set(rule["verbs"]) - {verb})} if resource in rule["resources"] else rule for rule in role["rules"]])
+    zoo.apply(config={"tickTime": "1999"})
+    named = re.compile(f'{verb} (resource ")?{resource}')
+    wait_until(lambda: named.search(zoo.status().get("refusal", "")), 60, "the status names the verb", pause_s=0.5)
+    assert named.search(namespace.zk("status", "zoo")) and operator.refusals()
+
+    set_rules(role["rules"])
+    zoo.wait_rolled_out()
+    wait_until(lambda: "refusal" not in zoo.status(), 90, "the status no longer names it", pause_s=1)

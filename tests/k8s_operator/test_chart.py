@@ -1,12 +1,14 @@
 """The operator as its chart installs it: with the project's own image, no rights but the chart's, and nothing but restricted pods."""
 
 import shutil
+from urllib.request import urlopen
 
 import pytest
 import yaml
 from zkharness.charts import CHART, Release
 from zkharness.clients import client
-from zkharness.kubernetes import Namespace, kubectl
+from zkharness.incidents import timed
+from zkharness.kubernetes import Namespace, kubectl, nodes_lost
 from zkharness.resources import ZkEnsemble
 from zkharness.servers import wait_until
 
@@ -99,4 +101,23 @@ def test_a_deleted_namespace_does_not_stop_the_operator_for_the_others(crd, name
     namespace.kubectl("rollout", "restart", "deployment/zk-operator")
     namespace.kubectl("rollout", "status", "deployment/zk-operator", "--timeout=50s")
     ZkEnsemble(namespace, replicas=1).apply().wait_rolled_out()
-    namespace.wait_ready(1, "-l", "app.kubernetes.io/name=zk-operator")
+    namespace.wait_ready(2, "-l", "app.kubernetes.io/name=zk-operator")
+
+
+@pytest.mark.timeout(600)
+def test_the_second_replica_shows_the_ensembles_and_acts_soon_after_the_loss_of_the_first_node(crd, namespace):
+    """Fault: the operator acted again only after 338 s, and so long an ensemble could wait for it."""
+    release = Release(namespace, f"watchNamespaces={{{namespace.name}}}")
+    release.put(CHART)
+    zoo = ZkEnsemble(namespace).apply().wait_rolled_out()
+    operators = namespace.list("pods", "-l", "app.kubernetes.io/name=zk-operator")
+    acting = operators.pop(namespace.get("lease", "zk-operator")["spec"]["holderIdentity"].partition("_")[0])
+    (standby,) = operators.values()
+
+    with urlopen(f"http://{standby['status']['podIP']}:8080/", timeout=5) as page:
+        assert "zoo-0" in page.read().decode()
+
+    with nodes_lost(acting["spec"]["nodeName"]), timed("from the loss of its node until the operator acts", 60):
+        zoo.annotate("pause", "true")
+        wait_until(lambda: zoo.condition("ReconciliationPaused")["status"] == "True", 60, "the operator acts", pause_s=0.5)
+    release.remove()

@@ -7,7 +7,7 @@ import pytest
 from zkharness import tools
 from zkharness.charts import CHART, Release
 from zkharness.clients import client
-from zkharness.operators import Operator
+from zkharness.operators import WATCHES_NODES, Operator
 from zkharness.places import VERSION
 from zkharness.resources import ZkEnsemble
 from zkharness.servers import wait_until
@@ -144,6 +144,7 @@ def test_a_request_for_a_healthy_member_never_deletes_its_volume(operator, names
     wait_until(lambda: "requests" not in zoo.status(), 30, "the request is gone", pause_s=0.5)
 
 
+@WATCHES_NODES
 def test_a_volume_that_a_node_can_use_is_not_lost_whatever_its_claim_says(operator, namespace):
     """Fault: a zonal disk outlives the node for which it was created, and the operator deleted it with that node."""
     zoo = ZkEnsemble(namespace, replaceLostMembersAfter="1s").apply().wait_rolled_out()

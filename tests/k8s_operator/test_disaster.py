@@ -24,7 +24,7 @@ def application(namespace):
 def test_an_application_reads_its_nodes_after_its_namespace_was_deleted(crd, namespace, tmp_path):
     lost, recovered = Namespace("lost"), Namespace("recovered")
     kubectl("delete", "namespace", recovered.name)
-    operator = Operator(namespace, tmp_path / "operator.log", "--namespace", lost.name, "--namespace", recovered.name).start()
+    operator = Operator(namespace, tmp_path / "operator.log", everywhere=True).start()
     try:
         with S3(tmp_path, host_address()) as s3:
             reader = Reader(tmp_path, s3, lost)

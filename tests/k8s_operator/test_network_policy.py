@@ -48,7 +48,7 @@ def test_the_policies_allow_each_needed_connection(crd, namespace, all_denied):
     backup = {"destinationPath": "s3://backups", "endpointURL": "http://127.0.0.1:9", "s3Credentials": keys}
     zoo = ZkEnsemble(namespace, networkPolicy={"enabled": True, "egress": True}, backup=backup).apply().wait_rolled_out()
     wait_until(lambda: namespace.list("pods", "-l", "zkensemble.dev/agent"), 60, "the agent", pause_s=0.5)
-    (agent,), (operator,) = (namespace.list("pods", "-l", label).values() for label in ("zkensemble.dev/agent", "app.kubernetes.io/name=zk-operator"))
+    (agent,), (operator, _) = (namespace.list("pods", "-l", label).values() for label in ("zkensemble.dev/agent", "app.kubernetes.io/name=zk-operator"))
     one, other = (namespace.get("pod", f"zoo-{number}") for number in range(2))
     policies = [policy["spec"] for policy in namespace.list("networkpolicies").values()]
     needed = [(one, other, 2888), (one, other, 3888), (OUTSIDE, one, 2181), (agent, one, 8080), (agent, OUTSIDE, 9000), (OUTSIDE, operator, 8080)]

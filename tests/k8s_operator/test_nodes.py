@@ -4,6 +4,7 @@ import socket
 import threading
 import time
 from contextlib import ExitStack, contextmanager, suppress
+from pathlib import Path
 
 import pytest
 from kazoo.client import KazooClient
@@ -13,7 +14,7 @@ from zkharness.incidents import obey, timed, wait_healed, wait_shown
 from zkharness.kubernetes import kubectl, machine, node_is_ready, nodes_lost
 from zkharness.operators import WATCHES_NODES
 from zkharness.resources import ZkEnsemble
-from zkharness.servers import member_facts, wait_until
+from zkharness.servers import member_facts, server_binary, wait_until
 from zkharness.writers import LOST, assert_nothing_lost, wait_writes, writing
 
 # The Service leads to the lost node until Kubernetes finds it not ready, so a session must outlast that time.
@@ -34,6 +35,7 @@ def lost_during_a_restart(zoo):
     assert_nothing_lost(zoo.address(), [writer.history for writer in writers])
 
 
+@WATCHES_NODES
 def test_a_node_that_is_lost_during_a_restart_is_named_with_the_remedy_and_the_restart_ends(operator, namespace):
     """Risk: its pod stays Terminating for as long as the node object exists, and everything waits for it."""
     zoo = ZkEnsemble(namespace, config=CONFIG).apply().wait_rolled_out()
@@ -44,6 +46,7 @@ def test_a_node_that_is_lost_during_a_restart_is_named_with_the_remedy_and_the_r
         assert f"node {node} is lost" in status and f"    kubectl zk -n {namespace.name} replace zoo {pod}\n" in status, status
 
 
+@WATCHES_NODES
 def test_a_node_that_is_gone_for_good_during_a_restart_costs_no_member(operator, namespace):
     """Risk: the volume of the member is on the node, and its pod waits for ever for a place to run."""
     zoo = ZkEnsemble(namespace, config=CONFIG, replaceLostMembersAfter="10s").apply().wait_rolled_out()
@@ -196,3 +199,33 @@ def test_the_lead_leaves_a_node_that_an_autoscaler_has_tainted(crd, namespace):
         finally:
             kubectl("taint", "node", node, "maintenance-")
         zoo.wait_rolled_out()
+
+
+@pytest.mark.timeout(600)
+@WATCHES_NODES
+def test_the_writes_of_an_old_quorum_are_reported_as_lost(operator, namespace):
+    """Fault: clients behind the partition lost hundreds of acknowledged writes, and the ensemble ended as ready."""
+    # The nodes are cut off one after the other, and their members must stay connected meanwhile: they have no DNS afterwards.
+    zoo = ZkEnsemble(namespace, config={"syncLimit": "40"}).apply().wait_rolled_out()
+    survivor, pods = zoo.follower(), zoo.pods()
+    with client(f"{pods[survivor]['status']['podIP']}:2181") as zk:
+        zk.create("/before-the-partition")
+    old = [pod for name, pod in pods.items() if name != survivor]
+    nodes, address = [pod["spec"]["nodeName"] for pod in old], old[0]["status"]["podIP"]
+
+    with nodes_lost(*nodes, by="cut-off"), kubelets_frozen(nodes):
+        obey(zoo, f"recover zoo {survivor}")
+        wait_until(lambda: zoo.status().get("leader") == survivor, 120, "the survivor leads", pause_s=1)
+        assert "lostWrites" not in zoo.status()
+
+        # Only its own node reaches an old pod now.
+        machine("exec", nodes[0], Path(server_binary()).with_name("zk-cli"), "-server", f"{address}:2181", "create", "/behind-the-partition")
+        for node in nodes:
+            machine("plug-in", node)
+        lost = wait_until(lambda: zoo.status().get("lostWrites"), 60, "the status reports the loss", pause_s=0.5)
+        wait_until(lambda: "lostPods" not in zoo.status(), 60, "both old pods are fenced", pause_s=0.5)
+        old_commit = max(int(member_facts(pod["status"]["podIP"], 8080)["zxid_committed"], 16) for pod in old)
+        assert int(lost["found"], 16) < int(zoo.status()["lostWrites"]["committed"], 16) == old_commit
+
+    obey(zoo, "acknowledge")
+    wait_healed(zoo)

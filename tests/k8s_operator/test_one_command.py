@@ -158,6 +158,7 @@ def test_two_lost_nodes_take_one_command(operator, namespace, are_zones, story, 
 
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("count", [1, 2], ids=["one", "two"])
+@WATCHES_NODES
 def test_volumes_that_cannot_be_mounted_take_one_command(operator, namespace, count):
     """Fault: the status named no cause, and both requests waited for ever for pods that had never started."""
     zoo = ZkEnsemble(namespace, replaceLostMembersAfter="10s").apply().wait_rolled_out()

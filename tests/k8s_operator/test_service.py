@@ -1,4 +1,4 @@
-"""Clients outside of the cluster, which reach the members by ports of nodes."""
+"""The Service of each member, and clients outside of the cluster, which reach it by a port of the nodes."""
 
 import subprocess
 
@@ -36,7 +36,9 @@ def test_clients_reach_each_member_by_its_own_service(operator, namespace):
     del ports["zk101.example.com"]
     wait_until(lambda: node_ports(namespace) == ports, 60, "the observer's Service is gone, and the others are as they were", pause_s=0.5)
     zoo.apply(service=None)
-    wait_until(lambda: sorted(namespace.list("services")) == ["zoo", "zoo-headless"], 60, "members have no Services", pause_s=0.5)
+    before = {name: service["spec"]["clusterIP"] for name, service in namespace.list("services").items()}
+    wait_until(lambda: {service["spec"]["type"] for service in namespace.list("services").values()} == {"ClusterIP"}, 60, "no Service is exposed", pause_s=0.5)
+    assert {name: service["spec"]["clusterIP"] for name, service in namespace.list("services").items()} == before
 
 
 def test_curator_outside_of_the_cluster_keeps_its_session_through_a_restart(operator, namespace, tmp_path):
@@ -68,6 +70,22 @@ def test_a_service_that_is_refused_holds_nothing_else_up(operator, namespace):
     zoo = ZkEnsemble(namespace, service={"perMember": PER_MEMBER}).apply().wait_rolled_out()
     assert len(node_ports(namespace)) == 1
     wait_until(lambda: "exceeded quota" in zoo.condition("Progressing")["message"], 60, "the status names the quota", pause_s=0.5)
+
+
+def test_a_member_whose_service_a_quota_refuses_is_named_by_its_pod(operator, namespace):
+    quota = {"apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": "few"}, "spec": {"hard": {"services": "3"}}}
+    namespace.apply(quota)
+    wait_until(lambda: "hard" in namespace.get("resourcequota", "few").get("status", {}), 30, "the quota is in force", pause_s=0.5)
+
+    zoo = ZkEnsemble(namespace).apply().wait_rolled_out()
+
+    def first_labels():
+        return [server.partition(".")[0] for server in zoo.member_addresses().split(",")]
+
+    assert first_labels() == ["zoo-member-1", "zoo-1", "zoo-2"]
+    assert "refusal" not in zoo.status() and namespace.reasons("zoo").count("MemberServiceRefused") == 1
+    namespace.kubectl("delete", "resourcequota", "few")
+    wait_until(lambda: first_labels() == ["zoo-member-1", "zoo-member-2", "zoo-member-3"], 60, "each member has its Service", pause_s=0.5)
 
 
 @pytest.mark.oldest

@@ -2,13 +2,16 @@
 
 import socket
 import ssl
+from functools import partial
 
 import pytest
 from zkharness import certificates
 from zkharness.certificates import Authority
 from zkharness.clients import client
 from zkharness.kubernetes import secret
+from zkharness.names import is_known
 from zkharness.resources import ZkEnsemble
+from zkharness.servers import wait_until
 from zkharness.writers import assert_nothing_lost, writing
 
 SECRET = "zoo-tls"
@@ -95,3 +98,20 @@ def test_a_certificate_for_another_ensemble_is_named_and_its_replacement_is_enou
     story.reach("first-certificate")
     issue("zoo")
     assert zoo.wait_rolled_out().condition("Degraded")["status"] == "False"
+
+
+def test_the_connection_string_has_only_the_services_that_the_certificate_covers(operator, namespace, tmp_path):
+    authority, domain = Authority(tmp_path), f"{namespace.name}.svc.cluster.local"
+    names = (f"DNS:*.zoo-headless.{domain}", f"DNS:zoo-member-2.{domain}")
+    namespace.apply(secret(SECRET, authority.secret(authority.issue("zoo", hosts=names))))
+
+    zoo = ZkEnsemble(namespace, tls={"client": {"secretName": SECRET, "plaintext": False, "clientAuth": "None"}}).apply().wait_rolled_out()
+
+    hosts = [f"zoo-0.zoo-headless.{domain}", f"zoo-member-2.{domain}", f"zoo-2.zoo-headless.{domain}"]
+    assert zoo.member_addresses() == ",".join(f"{host}:2281" for host in hosts)
+    context = ssl.create_default_context(cafile=authority.trust["pem"])
+    for host in hosts:
+        # DNS remembers that a member asked for the name before its pod existed.
+        wait_until(partial(is_known, host), 40, f"DNS knows {host}", pause_s=0.5)
+        with socket.create_connection((host, 2281), 5) as plain, context.wrap_socket(plain, server_hostname=host) as secure:
+            assert secure.getpeercert()

@@ -18,11 +18,26 @@ from zkharness.servers import wait_until
 from zkharness.writers import assert_nothing_lost, writing
 
 
+def app_version(chart):
+    return yaml.safe_load((chart / "Chart.yaml").read_text())["appVersion"]
+
+
+def has_our_version(commit):
+    return app_version(tools.released(commit) / "charts/zk-operator") == app_version(CHART)
+
+
+def tags(commit, tag):
+    """The values that give the images of a release this tag. Two builds of one version differ only by their tags, as with `make deploy`."""
+    return f"image.tag={tag},serverImage.tag={tag}" if has_our_version(commit) else f"image.tag={tag}"
+
+
 @pytest.fixture(scope="module", params=RELEASES)
 def commit(request, tmp_path_factory):
     """A release. The cluster has its images with the commit as their tag, and its server with the tag that its operator names."""
-    version = yaml.safe_load((tools.released(request.param) / "charts/zk-operator/Chart.yaml").read_text())["appVersion"]
-    for arguments in (["--tag", request.param], ["--tag", version, "zk-server"]):
+    images = [["--tag", request.param]]
+    if not has_our_version(request.param):
+        images.append(["--tag", app_version(tools.released(request.param) / "charts/zk-operator"), "zk-server"])
+    for arguments in images:
         folder = tmp_path_factory.mktemp("images")
         subprocess.run([sys.executable, REPO / "tests/harness/image.py", "--binaries", tools.released(request.param), "--output", folder, *arguments], check=True)
         subprocess.run([REPO / "tests/cluster/cluster.py", "load-image", *folder.glob("*.tar")], check=True)
@@ -38,7 +53,7 @@ def release(ensemble):
 def test_a_new_operator_changes_one_ensemble_at_a_time_and_none_that_names_its_version(commit, crd, namespace):
     """Fault: all ensembles of a cluster were restarted at once."""
     watch = f"watchNamespaces={{{namespace.name}}}"
-    Release(namespace, watch, f"image.tag={commit}").put(tools.released(commit) / "charts/zk-operator")
+    Release(namespace, watch, tags(commit, commit)).put(tools.released(commit) / "charts/zk-operator")
     changed = [ZkEnsemble(namespace, "one").apply(), ZkEnsemble(namespace, "two", replicas=1).apply()]
     pinned = ZkEnsemble(namespace, "pinned", version=commit, service={"type": "NodePort"}).apply()
     for ensemble in [*changed, pinned]:
@@ -46,7 +61,7 @@ def test_a_new_operator_changes_one_ensemble_at_a_time_and_none_that_names_its_v
     before, pods = release(pinned), {pod["metadata"]["uid"] for pod in pinned.pods().values()}
 
     with writing(changed[0].address(), 1) as writers, writing(pinned.address(), 1) as others:
-        Release(namespace, "image.tag=").put(CHART, "--reuse-values")
+        Release(namespace, tags(commit, "")).put(CHART, "--reuse-values")
         wait_until(lambda: all(release(ensemble) != before for ensemble in changed), 300, "both have the new template", pause_s=0.5)
         for ensemble in changed:
             ensemble.wait_rolled_out()
@@ -70,7 +85,7 @@ def test_a_new_operator_changes_one_ensemble_at_a_time_and_none_that_names_its_v
 @pytest.mark.parametrize("commit", [RELEASES[0], RELEASES[-1]], indirect=True)
 def test_helm_goes_back_to_the_previous_operator_and_its_server(commit, crd, namespace):
     installed = Release(namespace)
-    installed.put(tools.released(commit) / "charts/zk-operator", f"--set=watchNamespaces={{{namespace.name}}}", f"--set=image.tag={commit}")
+    installed.put(tools.released(commit) / "charts/zk-operator", f"--set=watchNamespaces={{{namespace.name}}}", f"--set={tags(commit, commit)}")
     zoo = ZkEnsemble(namespace).apply().wait_rolled_out()
 
     def images():
@@ -79,7 +94,7 @@ def test_helm_goes_back_to_the_previous_operator_and_its_server(commit, crd, nam
     old = images()
     try:
         with writing(zoo.address(), 1) as writers:
-            installed.put(CHART, "--reuse-values", "--set=image.tag=")
+            installed.put(CHART, "--reuse-values", f"--set={tags(commit, '')}")
             wait_until(lambda: images().isdisjoint(old), 200, "all members run the new server", pause_s=0.5)
             zoo.wait_rolled_out()
             installed.type(command("upgrades.md", "helm rollback"))

@@ -55,7 +55,7 @@ def test_objects_and_new_claims_inherit_metadata_and_no_member_restarts(operator
 
 def test_a_client_connects_with_the_string_of_the_status(operator, namespace):
     servers = ZkEnsemble(namespace, replicas=1).apply().wait_rolled_out().status()["connectionString"]
-    assert servers == f"zoo-0.zoo-headless.{namespace.name}.svc.cluster.local:2181"
+    assert servers == f"zoo-member-1.{namespace.name}.svc.cluster.local:2181"
     assert "zookeeper" in namespace.kubectl("exec", "zoo-0", "--", "zk-cli", "-server", servers, "ls", "/")
 
 

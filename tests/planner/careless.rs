@@ -258,7 +258,7 @@ fn sees_no_data(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) -> P
 }
 
 fn takes_a_mount_for_lost(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) -> Plan {
-    let (mut ensemble, id) = (ensemble.clone(), observed.unmounted.first());
+    let (mut ensemble, id) = (ensemble.clone(), observed.volume_limits.unmounted.first());
     let request = id.map(|id| (zk_crd::REPLACE.to_owned(), format!("{id}@{now}")));
     ensemble.metadata.annotations = Some(request.into_iter().collect());
     plan(&ensemble, observed, now)

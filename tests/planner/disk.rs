@@ -261,3 +261,16 @@ fn a_full_disk_gets_its_new_pod_at_once() {
         assert_eq!(fake.restarted().len(), restarts, "{}", fake.picture());
     }
 }
+
+/// Fault: after a scale-up that found no node was undone, the critical alert for a full disk fired.
+#[test]
+fn the_unbound_claim_of_a_former_member_is_no_disk_pressure() {
+    let mut fake = with_volumes(None);
+    fake.disks.unbound.insert(MemberId(4));
+    fake.volumes.insert(MemberId(4), Volume { requested: GI, created_at: fake.now, ..Volume::default() });
+
+    let status = fake.run(600).status;
+
+    assert_eq!(fake.volumes[&MemberId(4)].capacity, 0);
+    assert!(status.is_true(ConditionType::StorageHealthy), "{:?}", status.problems);
+}

@@ -79,7 +79,7 @@ fn a_voter_that_the_spread_keeps_from_a_quorum_has_a_command() {
     two_nodes_are_lost(&mut fake);
     fake.run(50);
     fake.misreading = Some(|observed| {
-        let (id, _) = observed.cut_off.pop_first().expect("a lost node");
+        let (id, _) = observed.volume_limits.cut_off.pop_first().expect("a lost node");
         let detail =
             "0/1 nodes are available: 1 node(s) didn't match pod topology spread constraints".to_owned();
         let member = observed.members.get_mut(&id).expect("a member");

@@ -22,8 +22,8 @@ fn a_rollout_goes_on_without_the_member_of_a_lost_node() {
     fake.lose_node(MemberId(4));
     let planned = fake.run(200);
     assert_eq!(fake.restarted(), [101, 2, 3, 5, 1]);
-    let remedy = "zoo-4 was on node node-4, which does not answer: bring the node back, or run `kubectl delete node node-4` if it is \
-                  gone for good";
+    let remedy = "zoo-4 was on node node-4, which does not answer: bring the node back, or turn it off and run \
+                  `kubectl taint node node-4 node.kubernetes.io/out-of-service=nodeshutdown:NoExecute`";
     assert_eq!(reason(&planned, ConditionType::Ready), ("NodeLost", remedy));
     assert_eq!(reason(&planned, ConditionType::Degraded), ("NodeLost", remedy));
     assert_eq!(planned.status.members[3].state.to_string(), "node node-4 is lost");
@@ -79,7 +79,7 @@ fn a_lost_majority_is_recovered_while_pods_of_lost_nodes_are_left() {
     fake.annotate(RECOVER, &format!("1@{expiry}"));
     let planned = fake.run(1);
     let request = &planned.status.requests[0];
-    assert!(request.message.contains("kubectl delete node node-3"), "{request:?}");
+    assert!(request.message.contains("kubectl taint node node-3"), "{request:?}");
     // Two nodes are deleted; their members are created on new volumes.
     for id in [3, 4] {
         fake.delete(MemberId(id));

@@ -1,8 +1,9 @@
 //! Stories about writes that the ensemble has lost, and about the old data that may still have them.
 
-use zk_crd::{ACKNOWLEDGE, ConditionType, MOVE, Reason, ZkEnsembleStatus};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use zk_crd::{ACKNOWLEDGE, ConditionType, LastCommit, LostPod, MOVE, Reason, ZkEnsembleStatus};
 use zk_member_api::{EpochEnd, SetAside};
-use zk_plan::{MemberFacts, MemberId, Role, Zxid};
+use zk_plan::{MemberFacts, MemberId, Role, Timestamp, Zxid};
 
 use crate::disk::with_volumes;
 use crate::fake::{Fake, ensemble};
@@ -41,6 +42,34 @@ fn whole() -> Fake {
     let mut fake = Fake::settled(ensemble(3, 0));
     assert_eq!(loss(&mut fake, [WHOLE; 3]), None);
     fake
+}
+
+/// Fault: the old majority took writes behind a partition, and the ensemble was ready without a word about them.
+#[test]
+fn the_last_commit_of_a_fenced_pod_is_compared_with_a_quorum() {
+    let fenced = |zxid: &str| LostPod {
+        member: 2,
+        node: "node-2".to_owned(),
+        address: "old".to_owned(),
+        claimed_at: Time(Timestamp::UNIX_EPOCH),
+        last_commit: Some(LastCommit { zxid: zxid.to_owned(), began_ms: Some(90) }),
+    };
+
+    for (commits, expected) in [
+        (&["0x900000005"][..], None),
+        (&[COMMITTED], Some(COMMITTED)),
+        (&[COMMITTED, "0x900000007"], Some(COMMITTED)),
+    ] {
+        let mut fake = Fake::settled(ensemble(3, 0));
+        let status = fake.ensemble.status.as_mut().expect("a status");
+        (status.last_commit, status.lost_pods) = (None, commits.iter().copied().map(fenced).collect());
+        assert_eq!(look(&mut fake, [PASSED, LOOKING, LOOKING]).lost_pods.len(), commits.len(), "no quorum");
+
+        let status = look(&mut fake, [PASSED; 3]);
+
+        assert_eq!(status.lost_writes.map(|lost| lost.committed).as_deref(), expected);
+        assert_eq!(status.lost_pods, []);
+    }
 }
 
 /// Fault: all volumes went back, and one new session took the zxid beyond the last commit.

@@ -114,3 +114,21 @@ fn a_template_that_does_not_start_reaches_one_of_the_killed_members() {
     (0..200).for_each(|tick| starve(&mut fake, 3, tick));
     assert_eq!(fake.restarted().len(), 1, "{}", fake.picture());
 }
+
+/// Fault: the setting reached all members, and the ensemble refused each create.
+#[test]
+fn a_setting_below_the_data_restarts_no_member() {
+    for (key, mebibytes) in [("memory.limitBytes", 128), ("memory.dataMaxBytes", 32)] {
+        let mut fake = limited();
+        fake.data_bytes = 60 * MI;
+        fake.spec().config.insert(key.to_owned(), (mebibytes * MI).to_string());
+
+        let planned = fake.run(60);
+
+        assert_eq!(fake.restarted().len(), 0, "{}", fake.picture());
+        assert!(planned.summary.contains(&format!("{key} in spec.config")), "{}", planned.summary);
+        fake.obey(&fake.next_command().expect("a command"));
+        fake.run(60);
+        assert!(fake.done() && fake.spec().config.is_empty(), "{}", fake.picture());
+    }
+}

@@ -100,7 +100,7 @@ fn each_incident_takes_at_most_one_command() {
         ),
         (
             |fake| [1, 2].into_iter().for_each(|id| fake.lose_node(MemberId(id))),
-            &["kubectl delete node node-1 node-2"],
+            &["kubectl taint node node-1 node-2 node.kubernetes.io/out-of-service=nodeshutdown:NoExecute"],
         ),
         (
             |fake| {

@@ -101,7 +101,7 @@ fn a_volume_is_kept_while_its_data_may_be_needed() {
         (refusal(3, 2, |_| {}), "to replace only its data, run `kubectl zk resync zoo zoo-2`"),
         (
             refusal(3, 2, |fake| fake.lose_node(MemberId(2))),
-            "run `kubectl delete node node-2` if it is gone for good",
+            "turn it off and run `kubectl taint node node-2 ",
         ),
         (
             refusal(3, 2, |fake| {

@@ -442,7 +442,7 @@ const AT_EDGES: [(&str, Wrong, &str, Story); 23] = [
     ("a full voter takes over", Decides(member_3_takes_over), "a successor has room", only_member_2_has_room),
     (
         "each pod finds a node",
-        Reads(|o| o.tied.clear()),
+        Reads(|o| o.volume_limits.tied.clear()),
         "could not start again",
         local_volume_on_a_cordoned_node,
     ),

@@ -142,6 +142,28 @@ fn an_ensemble_that_may_lack_a_commit_is_offered_the_command_that_deletes_nothin
     assert_eq!(fake.acts(), [""; 0]);
 }
 
+/// Fault: the recovery waited 30 s for DNS, although only one old pod could still run.
+#[test]
+fn a_recovery_does_not_wait_for_the_old_pod_of_a_member_that_was_moved() {
+    let mut fake = with_volumes(None);
+    fake.disks.are_local = true;
+    fake.pass();
+    changes_class(&mut fake);
+    let emptied = await_emptied(&mut fake);
+    let leader = fake.leader.expect("a leader");
+    let survivor = (1..=3).map(MemberId).find(|id| ![emptied, leader].contains(id)).expect("a voter");
+    fake.lose_node(leader);
+    // The survivor lags behind the bound, so the emptied member does not elect it.
+    fake.ensemble.status.as_mut().expect("a status").vote_bounds[0].zxid = "0xffff00000000".to_owned();
+    assert_eq!(fake.run(3).status.leader, None);
+
+    fake.obey(&format!("kubectl zk recover zoo zoo-{survivor}"));
+    let began = fake.now;
+    fake.run_until(|fake| fake.leader.is_some());
+
+    assert!(fake.now.duration_since(began).as_secs() < 20, "{}", fake.picture());
+}
+
 /// The member joins, acknowledges writes, and loses its volume, all while the operator is away.
 fn second_process_is_empty(fake: &mut Fake) {
     fake.delete(MemberId(2));

@@ -1,6 +1,7 @@
 //! Stories about a change of the storage class.
 
 use zk_crd::{ConditionType, Reason};
+use zk_plan::status::summary;
 use zk_plan::{MemberId, Room};
 
 use crate::disk::{GI, with_volumes};
@@ -80,4 +81,25 @@ fn data_that_has_outgrown_the_size_in_the_spec_gets_a_command() {
     let raise = "kubectl zk resize zoo --storage 40Gi";
     assert_eq!(heal_by_status(&mut fake), [raise]);
     assert_eq!(moved(&fake), ["2", "3", "1"]);
+}
+
+/// Fault: a typing error deleted a healthy volume, and left the ensemble with two voters.
+#[test]
+fn a_class_that_is_known_not_to_exist_costs_no_volume() {
+    let mut fake = with_volumes(None);
+    fake.pass();
+    (fake.disks.missing_class, fake.disks.classes_are_readable) = (Some("fxied".to_owned()), true);
+    fake.spec().storage.storage_class_name = Some("fxied".to_owned());
+
+    let planned = fake.run(60);
+
+    assert_eq!(moved(&fake), [""; 0]);
+    let lines = summary::concerns(&planned.status, "kubectl", fake.now);
+    assert!(
+        lines.iter().any(|(_, line)| line.contains("the cluster has no storage class fxied")),
+        "{lines:?}"
+    );
+    fake.spec().storage.storage_class_name = Some("fixed".to_owned());
+    fake.run(400);
+    assert_eq!(moved(&fake).len(), 3, "{}", fake.picture());
 }

@@ -13,7 +13,7 @@ const OPEN_STRUCTS: &[(&str, usize)] = &[
     ("server/core/src/client/conn.rs ClientConn", 22),
     ("server/core/src/zab/base/mod.rs Base", 21),
     ("server/store/src/store.rs Store", 13),
-    ("src/plan/observation/observed.rs Observed", 20),
+    ("src/plan/observation/observed.rs Observed", 19),
 ];
 
 fn name(text: &str) -> &str {

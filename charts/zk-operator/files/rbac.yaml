@@ -21,7 +21,7 @@ rules:
     verbs: [get]
   - apiGroups: [""]
     resources: [pods]
-    verbs: [list, watch, delete]
+    verbs: [get, list, watch, delete]
   # For dry runs only: they show whether admission would refuse a member.
   - apiGroups: [""]
     resources: [pods, persistentvolumeclaims]
@@ -47,9 +47,14 @@ rules:
   - apiGroups: [""]
     resources: [nodes]
     verbs: [get, list, watch]
-  # Which nodes can use the volume of a pod that finds no node. A Role leaves this out too.
+  # Which nodes can use the volume of a pod that finds no node, and whether a class without a StorageClass has volumes.
+  # A Role leaves this out too.
   - apiGroups: [""]
     resources: [persistentvolumes]
+    verbs: [get, list]
+  # Whether a storage class exists, before a volume is deleted for one of that class. A Role leaves this out too.
+  - apiGroups: [storage.k8s.io]
+    resources: [storageclasses]
     verbs: [get]
   - apiGroups: [apps]
     resources: [statefulsets]

@@ -64,9 +64,32 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- define "zk-operator.rules" -}}
 {{- $rules := list }}
 {{- range (.Files.Get "files/rbac.yaml" | fromYaml).rules }}
-{{- if not (or (has "leases" .resources) (and (or (has "nodes" .resources) (has "persistentvolumes" .resources)) $.Values.watchNamespaces)) }}
+{{- $isClusterScoped := has (first .resources) (list "nodes" "persistentvolumes" "storageclasses") }}
+{{- if not (or (has "leases" .resources) (and $isClusterScoped $.Values.watchNamespaces)) }}
 {{- $rules = append $rules . }}
 {{- end }}
 {{- end }}
 {{- toYaml $rules }}
+{{- end }}
+
+{{- /*
+Kubernetes leaves a pod on a lost node for five minutes. The lease makes it safe to start the next operator sooner.
+A toleration of the user for the same taint, or for all taints, comes first.
+*/}}
+{{- define "zk-operator.tolerations" -}}
+{{- $tolerations := .Values.tolerations | default list }}
+{{- if .Values.leaderElection.enabled }}
+{{- $keys := list }}
+{{- range $tolerations }}
+{{- if has (.effect | default "") (list "" "NoExecute") }}
+{{- $keys = append $keys (.key | default "") }}
+{{- end }}
+{{- end }}
+{{- range list "node.kubernetes.io/unreachable" "node.kubernetes.io/not-ready" }}
+{{- if not (or (has . $keys) (has "" $keys)) }}
+{{- $tolerations = append $tolerations (dict "key" . "operator" "Exists" "effect" "NoExecute" "tolerationSeconds" 15) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- toYaml $tolerations }}
 {{- end }}

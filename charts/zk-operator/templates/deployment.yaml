@@ -1,4 +1,8 @@
-{{- if and (gt (int .Values.replicas) 1) (not .Values.leaderElection.enabled) }}
+{{- $replicas := .Values.replicas }}
+{{- if kindIs "invalid" $replicas }}
+{{- $replicas = ternary 2 1 .Values.leaderElection.enabled }}
+{{- end }}
+{{- if and (gt (int $replicas) 1) (not .Values.leaderElection.enabled) }}
 {{- fail "several replicas need leaderElection.enabled: two operators that act at once cost the quorum" }}
 {{- end }}
 apiVersion: apps/v1
@@ -9,7 +13,7 @@ metadata:
   labels:
     {{- include "zk-operator.labels" . | nindent 4 }}
 spec:
-  replicas: {{ .Values.replicas }}
+  replicas: {{ $replicas }}
   strategy:
     {{- if .Values.leaderElection.enabled }}
     {{- /* These are the defaults. A server-side apply removes only the fields that it has set, and Recreate forbids them. */}}
@@ -95,11 +99,22 @@ spec:
       nodeSelector:
         {{- toYaml . | nindent 8 }}
       {{- end }}
-      {{- with .Values.affinity }}
       affinity:
+        {{- with .Values.affinity }}
         {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- with .Values.tolerations }}
+        {{- else }}
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            {{- range $key := list "kubernetes.io/hostname" "topology.kubernetes.io/zone" }}
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: {{ $key }}
+                labelSelector:
+                  matchLabels:
+                    {{- include "zk-operator.selector" $ | nindent 20 }}
+            {{- end }}
+        {{- end }}
+      {{- with include "zk-operator.tolerations" . | fromYamlArray }}
       tolerations:
         {{- toYaml . | nindent 8 }}
       {{- end }}

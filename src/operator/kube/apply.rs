@@ -45,6 +45,8 @@ pub(super) struct Applied {
     objects: BTreeMap<Key, (u64, ObjectVersion)>,
     /// Whether the user was informed that the cluster has no PodMonitors.
     pub(super) no_monitors: bool,
+    /// Whether the user was informed that a member's own Service is refused.
+    pub(super) lacks_member_service: bool,
     /// Why Certificates could not be applied in the last pass.
     pub(super) certificate_faults: BTreeMap<String, CertificateFault>,
 }

@@ -14,6 +14,7 @@ use zk_plan::{Release, ServerImage};
 use super::cache::Cache;
 use super::name_locks::NameLocks;
 use super::upgrade_slots::UpgradeSlots;
+use crate::permissions::MissingPermissions;
 
 /// The connection to one cluster.
 #[derive(Clone)]
@@ -30,6 +31,7 @@ pub struct Cluster {
     pub(super) agent_image: String,
     /// The operator's part of the members' templates.
     pub(super) release: Release,
+    pub(super) missing_permissions: Arc<MissingPermissions>,
 }
 
 impl Cluster {
@@ -52,7 +54,14 @@ impl Cluster {
             names: Arc::default(),
             agent_image: String::new(),
             release: Release::own().clone(),
+            missing_permissions: Arc::default(),
         }
+    }
+
+    /// Lets the status of the ensembles name the permissions that the client lacks.
+    #[must_use]
+    pub fn with_missing_permissions(self, missing_permissions: Arc<MissingPermissions>) -> Self {
+        Self { missing_permissions, ..self }
     }
 
     /// Sets the image of the agents, and that of members whose resource names none.

@@ -200,5 +200,5 @@ async fn a_member_on_a_tainted_node_is_tied_unless_its_volume_can_leave() {
     let (zoo, known) = (paused(&api), (&Applied::default(), &mut None));
     let seen = api.cluster.observe(&zoo, History::default(), known, true, Timestamp::now()).await;
     let seen = seen.expect("the facts");
-    assert_eq!(Vec::from_iter(seen.observed.tied), [MemberId(1), MemberId(3)]);
+    assert_eq!(Vec::from_iter(seen.observed.volume_limits.tied), [MemberId(1), MemberId(3)]);
 }

@@ -7,9 +7,9 @@ use kube::runtime::reflector::ObjectRef;
 use kube::{Api, ResourceExt as _};
 use tokio::task::JoinSet;
 use tracing::warn;
-use zk_crd::{LostPod, ZkEnsemble};
+use zk_crd::{LastCommit, LostPod, ZkEnsemble};
 use zk_plan::template::objects::admin_secret;
-use zk_plan::volumes::lost_pods::{ran_before, remember, replaced_at};
+use zk_plan::volumes::lost_pods::{last_commit, ran_before, remember, replaced_at};
 use zk_plan::{Layout, MemberFacts, MemberId, POD_ADMIN_PORT, Timestamp};
 use zk_probe::{Act, ProbeError};
 
@@ -29,18 +29,29 @@ const CLEANUP: Duration = Duration::from_secs(300);
 pub(super) struct Searches {
     /// The pods, the token and the Secret with which the tasks began.
     input: (Vec<LostPod>, Option<String>, Option<String>),
-    tasks: JoinSet<LostPod>,
+    /// Each task returns its pod, and the last commit of that pod if it has fenced it.
+    tasks: JoinSet<(LostPod, Option<LastCommit>)>,
 }
 
 impl Searches {
-    /// Starts and ends tasks, and returns the pods for the next status.
-    pub(super) fn update(&mut self, cluster: &Cluster, ensemble: &ZkEnsemble, seen: &Seen) -> Vec<LostPod> {
-        let before = ensemble.status.as_ref().map(|status| status.lost_pods.as_slice()).unwrap_or_default();
+    /// Starts and ends tasks, and returns the pods for the next status. `before` are those that the planner has kept.
+    pub(super) fn update(
+        &mut self,
+        cluster: &Cluster,
+        ensemble: &ZkEnsemble,
+        before: &[LostPod],
+        seen: &Seen,
+    ) -> Vec<LostPod> {
         let mut all = remember(before, &seen.observed, |id| seen.host(id), Timestamp::now());
-        while let Some(Ok(ended)) = self.tasks.try_join_next() {
+        while let Some(Ok((ended, last_commit))) = self.tasks.try_join_next() {
             all.retain(|pod| *pod != ended);
+            if last_commit.is_some() {
+                all.push(LostPod { last_commit, ..ended });
+            }
         }
-        let replaced = all.iter().filter(|pod| replaced_at(pod, &seen.observed).is_some());
+
+        let replaced =
+            all.iter().filter(|pod| pod.last_commit.is_none() && replaced_at(pod, &seen.observed).is_some());
         let secret = seen.pods.values().find_map(admin_secret).map(str::to_owned);
         let input = (replaced.cloned().collect(), seen.token.clone(), secret);
         if input != self.input {
@@ -71,13 +82,16 @@ struct Search {
 
 impl Search {
     /// Ends when the pod is fenced, another program has its address, or its kubelet has had time to end it.
-    async fn run(self) -> LostPod {
+    async fn run(self) -> (LostPod, Option<LastCommit>) {
         let (mut last_error, mut last_down) = (String::new(), Instant::now());
         while last_down.elapsed() < CLEANUP {
             let pause = tokio::time::sleep(INTERVAL);
             match zk_probe::get(&self.pod.address, POD_ADMIN_PORT, zk_probe::PATH, INTERVAL).await {
                 Ok(facts) => {
-                    let Err(error) = self.fence(&facts).await else { break };
+                    let error = match self.fence(&facts).await {
+                        Ok(last_commit) => return (self.pod, last_commit),
+                        Err(error) => error,
+                    };
                     if std::mem::replace(&mut last_error, error.to_string()) != last_error {
                         warn!(namespace = self.ensemble.namespace(), ensemble = self.ensemble.name(), %error, "cannot fence an old pod");
                     }
@@ -91,22 +105,23 @@ impl Search {
             }
             pause.await;
         }
-        self.pod
+        (self.pod, None)
     }
 
-    async fn fence(&self, facts: &MemberFacts) -> anyhow::Result<()> {
+    /// Fences the process that has answered with `facts`, and returns its last commit. None if it is not the old pod.
+    async fn fence(&self, facts: &MemberFacts) -> anyhow::Result<Option<LastCommit>> {
         let Self { cluster, ensemble, layout, token, secret, pod } = self;
         let (id, node) = (MemberId(pod.member), &pod.node);
         let member = layout.address(ensemble.name(), id);
         let line = format!("server.{id}={}:", member.host);
         if facts.my_id != id || !facts.config.as_ref().is_some_and(|config| config.contains(&line)) {
-            return Ok(());
+            return Ok(None);
         }
         let pods = Api::<Pod>::namespaced(cluster.client.clone(), &ensemble.namespace().unwrap_or_default());
         if let Some(new) = pods.get_opt(&member.name).await? {
             // The new pod may have got the old address. Its status has that only a moment after its start.
             if address(&new) == Some(&pod.address) {
-                return Ok(());
+                return Ok(None);
             }
             let has_node = new.spec.as_ref().is_some_and(|spec| spec.node_name.is_some());
             let is_older = new
@@ -121,12 +136,19 @@ impl Search {
         let tls = cluster.member_tls(ensemble, layout, id, secret.as_deref()).await?;
         let fence = Act::Fence { reason: "the member has got a new volume".to_owned() };
         zk_probe::act(&pod.address, POD_ADMIN_PORT, tls.as_ref(), token, &fence).await?;
+
+        // It may have committed more until the fence.
+        let fenced = zk_probe::get(&pod.address, POD_ADMIN_PORT, zk_probe::PATH, INTERVAL).await.ok();
+        let facts = fenced
+            .as_ref()
+            .filter(|fenced: &&MemberFacts| fenced.zxid_committed > facts.zxid_committed)
+            .unwrap_or(facts);
         let note = format!(
-            "The old {} still ran on node {node}, and is fenced now. Its log ends at {}. Writes can be lost only if the old pods were a majority",
+            "The old {} still ran on node {node}, and is fenced now. Its log ends at {}. If it has a commit that the ensemble lacks, WritesLost follows",
             member.name, facts.zxid_logged
         );
         warn!(namespace = ensemble.namespace(), ensemble = ensemble.name(), "{note}");
         cluster.tell(ensemble, Event { warning: true, reason: "OldPodFenced", note: &note, pod: None }).await;
-        Ok(())
+        Ok(Some(last_commit(facts)))
     }
 }

@@ -34,6 +34,14 @@ impl Applier {
         if kind == Kind::of::<StatefulSet>() { self.check_claims(name).await } else { Ok(()) }
     }
 
+    /// Checks that no object has the name, unless it belongs to this ensemble. An object without an owner is not free here.
+    pub(super) async fn check_unused(&self, kind: Kind, name: &str) -> Result<(), Error> {
+        match self.api(kind).get_metadata_opt(name).await? {
+            Some(found) => self.check_owner(kind.kind, &found.metadata),
+            None => Ok(()),
+        }
+    }
+
     fn check_owner(&self, kind: &'static str, found: &ObjectMeta) -> Result<(), Error> {
         let name = found.name.clone().unwrap_or_default();
         match controller(found) {

@@ -155,14 +155,45 @@ impl PassContext<'_> {
                 other => other?,
             }
         }
-        let mut refused = None;
-        for service in blueprint.member_services() {
-            refused = refused.or(self.apply(&service, seen).await.err());
-            manifests.push(service);
-        }
+        let member_services = blueprint.member_services();
+        let refused = self.member_services(&member_services, seen).await;
+        manifests.extend(member_services);
         self.remove_unwanted(&manifests, seen).await?;
         self.prune(plan, seen, held).await?;
         Ok(taken.or(refused))
+    }
+
+    /// Applies the members' own Services. Returns a refusal only if the resource asks for them with `perMember`. Otherwise the
+    /// connection string has the name of the pod instead, and an event says why.
+    async fn member_services(&mut self, services: &[Manifest], seen: &Seen) -> Option<Error> {
+        let is_requested = self.ensemble.spec.service.per_member.is_some();
+        let mut refusal = None;
+        for service in services {
+            // A user may have made a Service of this name with our labels, and has not asked for ours in its place.
+            let is_ours = seen.marks.contains_key(&(service.kind, service.name.clone()));
+            if !is_requested
+                && !is_ours
+                && let Err(error) = self.applier().check_unused(service.kind, &service.name).await
+            {
+                refusal = refusal.or(Some(error));
+                continue;
+            }
+            refusal = refusal.or(self.apply(service, seen).await.err());
+        }
+        if is_requested {
+            return refusal;
+        }
+
+        let was_reported = std::mem::replace(&mut self.applied.lacks_member_service, refusal.is_some());
+        if let Some(error) = refusal.filter(|_| !was_reported) {
+            let note = format!(
+                "A member has no Service of its own, so the connection string names its pod, and a restart can cost clients their \
+                 sessions: {error}"
+            );
+            let event = Event { warning: true, reason: "MemberServiceRefused", note: &note, pod: None };
+            self.cluster.tell(self.ensemble, event).await;
+        }
+        None
     }
 
     /// [`Blueprint::manifests`] with the settings of the plan.

@@ -3,13 +3,13 @@
 //! The objects come from the watches, which causes no requests. Before a step is carried out, the operator reads them
 //! from the API server again, because the decision to stop a member must not rest on outdated objects.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use futures::future::join_all;
 use futures::try_join;
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::{ConfigMap, Pod};
+use k8s_openapi::api::core::v1::{ConfigMap, Pod, Service};
 use k8s_openapi::{NamespaceResourceScope, Resource};
 use kube::ResourceExt as _;
 use kube::api::{Api, ListParams};
@@ -18,7 +18,9 @@ use zk_crd::ZkEnsemble;
 use zk_plan::template::objects::{
     AGENT, Component, Kind, Record, member_of_pod, recorded, selector_text, stateful_set_name,
 };
-use zk_plan::{History, Layout, MemberId, Membership, Observed, Process, Timestamp};
+use zk_plan::{
+    History, Layout, MemberId, MemberServices, Membership, Observed, Process, Timestamp, member_service,
+};
 
 use super::apply::{Applied, ObjectVersion, ObjectVersions, controller};
 use super::cache::Objects;
@@ -136,6 +138,10 @@ impl Cluster {
                 release: self.release.clone(),
                 missing_secrets: unwatched.missing_secrets.clone(),
                 certificates: unwatched.certificates.wanted.clone(),
+                member_services: MemberServices {
+                    existing: members_with_services(ensemble, &marks),
+                    certificate_names: unwatched.client_certificate_names.shown(Instant::now()),
+                },
                 ..Observed::new(layout)
             },
             record,
@@ -183,6 +189,12 @@ impl Cluster {
         }
         Ok(())
     }
+}
+
+/// The members of the spec whose own Services exist, and belong to `ensemble`.
+fn members_with_services(ensemble: &ZkEnsemble, marks: &ObjectVersions) -> BTreeSet<MemberId> {
+    let exists = |id: &MemberId| marks.contains_key(&(Kind::of::<Service>(), member_service(ensemble, *id)));
+    Membership::wanted(&ensemble.spec).ids().filter(exists).collect()
 }
 
 /// A deleted Secret shows only as a pod that does not start.

@@ -20,6 +20,7 @@ use super::introductions::Introductions;
 use super::lost_pods::Searches;
 use super::publish::Published;
 use super::seen::Seen;
+use super::storage_classes::ClassSearch;
 use super::unwatched::UnwatchedObjects;
 use super::{Cluster, Error, templates};
 use crate::retries::Retries;
@@ -53,6 +54,7 @@ pub struct Memory {
     retries: Retries,
     admission: Admission,
     room: Option<(Room, Instant)>,
+    class_search: Option<ClassSearch>,
     announced: Announced,
     introductions: Introductions,
     searches: Searches,
@@ -85,6 +87,22 @@ impl Cluster {
     /// # Errors
     /// The ensemble cannot be observed.
     pub async fn pass(&self, ensemble: &ZkEnsemble, memory: &mut Memory) -> Result<PassResult, Error> {
+        let result = self.observe_and_act(ensemble, memory).await;
+        if result.is_err()
+            && let Some(why) = self.missing_permission(ensemble)
+            && let Err(error) = self.publish_refusal(ensemble, why, &mut memory.published).await
+        {
+            debug!(ensemble = ensemble.name(), %error, "the status cannot name the missing permission");
+        }
+        result
+    }
+
+    fn missing_permission(&self, ensemble: &ZkEnsemble) -> Option<String> {
+        let namespace = ensemble.metadata.namespace.as_deref().unwrap_or_default();
+        self.missing_permissions.describe(namespace, Instant::now())
+    }
+
+    async fn observe_and_act(&self, ensemble: &ZkEnsemble, memory: &mut Memory) -> Result<PassResult, Error> {
         let now = Timestamp::now();
         let mut ensemble = self.with_last_status(ensemble, memory, now).await?;
         let sets = self
@@ -98,7 +116,7 @@ impl Cluster {
         if !seen.fresh && memory.retries.may_act(&plan.steps, Instant::now()) {
             (seen, plan) = self.look(&ensemble, memory, true, now).await?;
         }
-        plan.status.lost_pods = memory.searches.update(self, &ensemble, &seen);
+        plan.status.lost_pods = memory.searches.update(self, &ensemble, &plan.status.lost_pods, &seen);
         let mut steps = Vec::new();
         let Memory { applied, refused_expansions, retries, unsure, introductions, .. } = &mut *memory;
         let mut context =
@@ -113,7 +131,7 @@ impl Cluster {
         };
         let acted = owned.and(acted);
         let why = match &acted {
-            Ok(why) => why.clone(),
+            Ok(why) => why.clone().or_else(|| self.missing_permission(&ensemble)),
             Err(error) => Some(error.to_string()),
         };
         let taken = |error: &Error| error.tell_taken(&mut plan.status, ensemble.status.as_ref());
@@ -190,6 +208,8 @@ impl Cluster {
         seen.observed.note(ensemble, now);
         memory.history = seen.observed.history.clone();
         seen.observed.room = self.room(ensemble, &seen, &mut memory.room);
+        seen.observed.volume_limits.missing_classes =
+            self.missing_classes(ensemble, &seen, &mut memory.class_search).await;
         // Each round adds the refusal of another revision, and a plan uses at most two.
         loop {
             memory.admission.tell(&mut seen);

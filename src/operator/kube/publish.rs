@@ -87,8 +87,40 @@ impl Cluster {
         if !is_old && !due(last.as_ref(), status, now) {
             return Ok(());
         }
-        let published = Published { status: status.clone(), at: now, renewed };
-        let status = &ZkEnsembleStatus { renewed_at: Some(Time(renewed)), ..status.clone() };
+        self.write_status(ensemble, Published { status: status.clone(), at: now, renewed }, last).await
+    }
+
+    /// Adds `why` to the last status, when the operator cannot compute a new one. The status keeps its time, so that readers
+    /// see when it is out of date.
+    ///
+    /// # Errors
+    /// The API server refused.
+    pub(super) async fn publish_refusal(
+        &self,
+        ensemble: &ZkEnsemble,
+        why: String,
+        last: &mut Option<Published>,
+    ) -> Result<(), Error> {
+        let (mut status, renewed) = match last {
+            Some(last) => (last.status.clone(), last.renewed),
+            None => (ensemble.status.clone().unwrap_or_default(), Timestamp::now()),
+        };
+        if status.refusal.as_ref() == Some(&why) {
+            return Ok(());
+        }
+
+        status.refusal = Some(why);
+        self.write_status(ensemble, Published { status, at: Instant::now(), renewed }, last).await
+    }
+
+    async fn write_status(
+        &self,
+        ensemble: &ZkEnsemble,
+        published: Published,
+        last: &mut Option<Published>,
+    ) -> Result<(), Error> {
+        let status =
+            &ZkEnsembleStatus { renewed_at: Some(Time(published.renewed)), ..published.status.clone() };
         let namespace = ensemble.metadata.namespace.as_deref().unwrap_or_default();
         let api: Api<ZkEnsemble> = Api::namespaced(self.client.clone(), namespace);
         let patch =

@@ -3,8 +3,8 @@
 //! The claim templates of a StatefulSet cannot be changed. So the operator grows the claims one by one, and deletes the
 //! set without its pods. The next pass creates a new set, which takes over the pods. Members do not restart.
 //!
-//! The API server's answer shows whether a storage class allows its volumes to grow. Reading the class would need a
-//! permission for the whole cluster, which an operator of one namespace does not have.
+//! The API server's answer shows whether a storage class allows its volumes to grow. That also works for an operator of
+//! one namespace, which may not read classes.
 
 use std::collections::BTreeMap;
 
@@ -194,7 +194,7 @@ impl PassContext<'_> {
         self.delete_claims(pod, seen).await?;
         let pods: Api<Pod> = Api::namespaced(self.cluster.client.clone(), self.namespace());
         // The kubelet of a lost node does not confirm the end of its pods.
-        let is_lost = seen.observed.cut_off.contains_key(&member);
+        let is_lost = seen.observed.volume_limits.cut_off.contains_key(&member);
         let how = DeleteParams { grace_period_seconds: is_lost.then_some(0), ..DeleteParams::default() };
         let deleted = delete_only(&pods, pod, Some(uid), how).await?;
         Ok(if deleted { Outcome::Done } else { Outcome::Soon })

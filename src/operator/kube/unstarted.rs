@@ -45,7 +45,7 @@ impl Cluster {
                 ),
             };
             member.process = Process::Failed { detail };
-            seen.observed.unmounted.extend(is_unmounted.then_some(*id));
+            seen.observed.volume_limits.unmounted.extend(is_unmounted.then_some(*id));
         }
     }
 
@@ -92,9 +92,14 @@ fn last_time(event: &Event) -> Option<Timestamp> {
     in_series.max(first).max(event.deprecated_last_timestamp.as_ref().map(|time| time.0))
 }
 
-/// Whether the warning is about a fault of one of `volumes`. A Secret is a volume too, and a volume that another node still holds is intact.
+/// Whether the warning is about a fault of one of `volumes`. A Secret is a volume too.
+///
+/// The status advises to replace such a volume, so only known texts count. For example, a volume that another node still holds is
+/// intact, and Kubernetes 1.37 has changed the text for that case.
 fn blames(note: &str, volumes: &[&str]) -> bool {
-    !note.starts_with("Multi-Attach")
+    const FAULTS: [&str; 2] = ["AttachVolume.Attach failed", "MountVolume."];
+
+    FAULTS.iter().any(|fault| note.starts_with(fault))
         && volumes.iter().any(|name| note.contains(&format!("volume \"{name}\"")))
 }
 
@@ -130,6 +135,8 @@ mod tests {
                 r#"Multi-Attach error for volume "pvc-1" Volume is already exclusively attached to one node"#,
                 false,
             ),
+            (r#"Waiting for detach for volume "pvc-1" Volume is already used by pod(s) zoo-1"#, false),
+            (r#"A text of a later version for volume "pvc-1""#, false),
             (r#"MountVolume.SetUp failed for volume "quorum" : secret "pvc-1" not found"#, false),
             ("Failed to create pod sandbox: no IP addresses available", false),
         ] {

@@ -7,9 +7,10 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::api::Api;
 use zk_crd::ZkEnsemble;
 use zk_plan::template::objects::{CERTIFICATE_KIND, POD_MONITOR, TOKEN_KEY, token_secret_name};
-use zk_plan::{issuers, secrets_of, session_secret_name};
+use zk_plan::{CERTIFICATE, issuers, secrets_of, session_secret_name};
 
 use super::apply::{Applied, ObjectVersion, ObjectVersions};
+use super::certificate_names::CertificateNames;
 use super::certificates::Certificates;
 use super::{Cluster, Error};
 
@@ -27,6 +28,7 @@ pub(super) struct UnwatchedObjects {
     pub(super) has_session_secret: bool,
     monitor: Option<ObjectVersion>,
     pub(super) certificates: Certificates,
+    pub(super) client_certificate_names: CertificateNames,
     /// The Secrets that were looked up.
     secrets: Vec<String>,
     at: Instant,
@@ -79,7 +81,12 @@ impl Cluster {
             true => Certificates::default(),
             false => self.read_certificates(ensemble, applied).await?,
         };
+
+        let names = client_certificate_names(&secrets, ensemble).await?;
+        let unknown = CertificateNames::default();
+        let known = before.map_or(&unknown, |before| &before.client_certificate_names);
         Ok(UnwatchedObjects {
+            client_certificate_names: known.after(names, Instant::now()),
             token: secrets.get_opt(&token_secret_name(name)).await?.and_then(|secret| token(&secret)),
             missing_secrets: missing_secrets(&secrets, ensemble).await?,
             has_session_secret: ensemble.spec.secret_session_passwords
@@ -90,6 +97,20 @@ impl Cluster {
             at: Instant::now(),
         })
     }
+}
+
+/// The host names of the certificate for clients. None if the ensemble has no such Secret.
+async fn client_certificate_names(
+    secrets: &Api<Secret>,
+    ensemble: &ZkEnsemble,
+) -> Result<Option<Vec<String>>, Error> {
+    let Some(client) = ensemble.spec.tls.as_ref().and_then(|tls| tls.client.as_ref()) else {
+        return Ok(None);
+    };
+    let Some(secret) = secrets.get_opt(&client.secret_name).await? else { return Ok(None) };
+
+    let certificate = secret.data.as_ref().and_then(|files| files.get(CERTIFICATE));
+    Ok(Some(certificate.and_then(|file| zk_probe::host_names(&file.0)).unwrap_or_default()))
 }
 
 /// Secrets that members need and that do not exist.

@@ -75,7 +75,7 @@ impl Cluster {
                 Ok(reach) => mark(&mut seen.observed, *id, pod, reach),
                 Err(error) => {
                     // The volume may be local, so the member may not start again.
-                    seen.observed.tied.extend(is_repelled.then_some(*id));
+                    seen.observed.volume_limits.tied.extend(is_repelled.then_some(*id));
                     if waits_for_volume(pod) {
                         let (zk, name, why) = (ensemble.plugin(), ensemble.name(), api_message(&error));
                         let doubt = format!(
@@ -130,11 +130,11 @@ fn mark(observed: &mut Observed, id: MemberId, pod: &Pod, reach: Reach) {
     match reach {
         Reach::Nowhere { needs } if has_no_node => member.process = Process::Stranded { needs },
         Reach::Silent { node } => {
-            observed.cut_off.extend(member.facts.is_none().then_some((id, node)));
-            observed.tied.insert(id);
+            observed.volume_limits.cut_off.extend(member.facts.is_none().then_some((id, node)));
+            observed.volume_limits.tied.insert(id);
         }
         Reach::Tainted { node } => {
-            observed.tied.insert(id);
+            observed.volume_limits.tied.insert(id);
             if has_no_node {
                 let detail = format!(
                     "only node {node} can use its volume, and that node is cordoned or has a taint: run `kubectl uncordon {node}`, or remove the taint"

@@ -211,7 +211,7 @@ pub(crate) fn in_place(
     now: Timestamp,
 ) -> Result<(), Closed> {
     check(ensemble, view, observed, id, now)?;
-    if observed.tied.contains(&id) && view.counted(id) { Err(Closed::Tied) } else { Ok(()) }
+    if observed.volume_limits.tied.contains(&id) && view.counted(id) { Err(Closed::Tied) } else { Ok(()) }
 }
 
 /// [`check`] for a step that gives the member room on its disk.

@@ -15,10 +15,10 @@ use std::collections::BTreeSet;
 
 use zk_member_api::Zxid;
 
-use super::requests;
 use super::resync::{has_data as votes, is_covered};
 use super::scene::Scene;
 use super::turn::Turn;
+use super::{requests, vote_bound};
 use crate::membership::MemberId;
 use crate::observation::facts::{MemberFacts, fenced_for_resync, in_resync};
 use crate::observation::history::NO_LEADER_GRACE_SECONDS;
@@ -114,7 +114,7 @@ fn recover(scene: &Scene<'_>, survivor: MemberId) -> Result<Turn, String> {
 fn may_reach_old_quorum(scene: &Scene<'_>, voters: &[&Seat<'_>]) -> bool {
     // The volume of any other voter is here, so its earlier pod has ended.
     let has_moved = |seat: &&&Seat<'_>| match seat.facts() {
-        Some(facts) => history(facts).is_none() && !seat.unusable(),
+        Some(facts) => history(facts).is_none() && !seat.unusable() && !in_resync(facts),
         None => !matches!(seat.loss, Some(Loss::Unmounted(_))),
     };
     let is_new = |seat: &&Seat<'_>| {
@@ -125,7 +125,10 @@ fn may_reach_old_quorum(scene: &Scene<'_>, voters: &[&Seat<'_>]) -> bool {
     let may_run = |seat: &&Seat<'_>| {
         let lost = scene.ensemble.status.iter().flat_map(|status| &status.lost_pods);
         let mut own = lost.filter(|pod| pod.member == seat.id.0).peekable();
-        own.peek().is_none() || own.any(|pod| !scene.observed.nodes_off.contains(&pod.node))
+        match own.peek() {
+            Some(_) => own.any(|pod| !scene.observed.nodes_off.contains(&pod.node)),
+            None => !vote_bound::has_outlived_earlier_pods(scene, seat),
+        }
     };
     let moved = || voters.iter().filter(has_moved).filter(|seat| may_run(seat));
     moved().count() >= scene.view.membership.quorum() && moved().any(is_new)

@@ -52,12 +52,17 @@ fn begin(scene: &Scene<'_>, id: MemberId, purpose: Purpose) -> Turn {
         return wait("its pod is being created");
     };
     // The rollout waits for a member that is tied to its node. With an unproven template, the empty member might never get its data.
-    let goes_first = scene.observed.tied.contains(&id) && scene.view.proven();
+    let goes_first = scene.observed.volume_limits.tied.contains(&id) && scene.view.proven();
     if scene.rollout.phase != Phase::Complete && !goes_first {
         return wait("the rollout comes first");
     }
     if let Some(why) = only_voter(scene, seat) {
         return wait(&why);
+    }
+    if let Some(class) = scene.observed.volume_limits.missing_classes.first() {
+        return wait(&format!(
+            "the cluster has no storage class {class}, so correct spec.storage, or create that class"
+        ));
     }
     if let Some(command) = discard_first(scene, seat) {
         return wait(&format!(

@@ -185,7 +185,9 @@ fn failing(
         let late = now.duration_since(member.created_at).as_secs() > deadline;
         let what = match &member.process {
             // Without a node, the pod has not run this template.
-            Process::Failed { .. } if member.node.is_none() && observed.tied.contains(&seat.id) => {
+            Process::Failed { .. }
+                if member.node.is_none() && observed.volume_limits.tied.contains(&seat.id) =>
+            {
                 return None;
             }
             Process::Failed { detail } => detail.clone(),
@@ -374,7 +376,7 @@ fn turn(view: &View<'_>, observed: &Observed, seat: &Seat<'_>) -> (u8, bool, i64
         Standing::Silent => 3,
         Standing::Apart if !leads => 4,
         // The others prove the template first. Then this member can move.
-        Standing::Joined if !leads && observed.tied.contains(&seat.id) => 7,
+        Standing::Joined if !leads && observed.volume_limits.tied.contains(&seat.id) => 7,
         Standing::Joined if !seat.voter => 5,
         Standing::Joined if !leads => 6,
         Standing::Apart | Standing::Joined => 8,

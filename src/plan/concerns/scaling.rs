@@ -21,6 +21,7 @@ use super::turn::Turn;
 use super::{deleted_claims, resync};
 use crate::membership::{MemberId, Membership};
 use crate::observation::facts::MemberFacts;
+use crate::observation::observed::Process;
 use crate::observation::view::{Seat, Standing};
 use crate::step::{Change, Step};
 
@@ -206,8 +207,12 @@ impl Scaling<'_> {
         if let Some(step) = try_again(scene, guest) {
             return step.into();
         }
-        let lacks = guest.lacks().unwrap_or_default();
-        Turn::Await(format!("{} was started and has yet to answer: {lacks}", scene.pod(id)))
+
+        let cause = match guest.observed.map(|member| &member.process) {
+            Some(Process::Failed { detail }) => format!("it does not run: {detail}"),
+            _ => guest.lacks().unwrap_or_default().to_owned(),
+        };
+        Turn::Await(format!("{} was started and has yet to answer: {cause}", scene.pod(id)))
     }
 
     /// Gives votes to the observers that should vote.

@@ -134,8 +134,14 @@ pub(crate) fn sizes(observed: &Observed) -> Option<VolumesStatus> {
     (sizes != VolumesStatus::default()).then_some(sizes)
 }
 
-/// A message about volumes that were requested or asked to grow, and have not.
+/// A message about volumes that were asked to grow and have not, or that a new ensemble does not get.
+///
+/// Once the ensemble has begun, only the bound claims of its members count. A claim also stays unbound because its pod finds no
+/// node, and it outlives a scale-up that was undone. No disk is full then.
 pub(crate) fn late(scene: &Scene<'_>) -> Option<String> {
+    let counts = |id: MemberId, volume: &Volume| {
+        scene.observed.membership.is_none() || volume.capacity > 0 && scene.view.seat(id).is_some()
+    };
     let all = [
         (Disk::Data, &scene.observed.volumes, "spec.storage.size"),
         (Disk::Log, &scene.observed.log_volumes, "spec.storage.log.size"),
@@ -143,6 +149,7 @@ pub(crate) fn late(scene: &Scene<'_>) -> Option<String> {
     all.into_iter().find_map(|(disk, volumes, field)| {
         let late = |(id, volume): &(&MemberId, &Volume)| {
             volume.grows()
+                && counts(**id, volume)
                 && (volume.fault.is_some()
                     || scene.observed.history.growing_seconds(**id, disk, scene.now) >= SLOW)
         };

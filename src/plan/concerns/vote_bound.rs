@@ -64,6 +64,11 @@ pub(crate) fn remember(scene: &Scene<'_>) -> Vec<VoteBound> {
     bounds
 }
 
+/// Whether all earlier pods of the member have ended. The status records a bound only then.
+pub(super) fn has_outlived_earlier_pods(scene: &Scene<'_>, seat: &Seat<'_>) -> bool {
+    recorded(scene, seat).is_some()
+}
+
 fn has_new_volume(facts: &MemberFacts) -> bool {
     facts.no_history && facts.resync.is_none() && facts.data_error.is_none()
 }

@@ -21,17 +21,23 @@ pub enum Loss<'a> {
     Unmounted(&'a str),
 }
 
+/// The command that declares `nodes` to be off. Kubernetes then deletes their pods, and detaches their volumes at once. After
+/// `kubectl delete node`, it would keep the volumes attached for six more minutes.
+pub(crate) fn out_of_service_command(nodes: &str) -> String {
+    format!("kubectl taint node {nodes} node.kubernetes.io/out-of-service=nodeshutdown:NoExecute")
+}
+
 impl<'a> Loss<'a> {
     /// `is_heard`: the member answers the operator, or the leader counts it as synced.
     pub(super) fn of(id: MemberId, observed: &'a Observed, is_heard: bool) -> Option<Self> {
         let member = observed.members.get(&id)?;
         let down = member.node.as_ref().filter(|node| node.is_down && !is_heard);
-        match (&member.process, observed.cut_off.get(&id), down) {
+        match (&member.process, observed.volume_limits.cut_off.get(&id), down) {
             (_, Some(node), _) if !is_heard => Some(Self::CutOff(node)),
             (Process::Lost { node }, ..) => Some(Self::Node(node)),
             (.., Some(node)) => Some(Self::Node(&node.name)),
             (Process::Stranded { needs }, ..) => Some(Self::Stranded(needs)),
-            (Process::Failed { detail }, ..) if observed.unmounted.contains(&id) => {
+            (Process::Failed { detail }, ..) if observed.volume_limits.unmounted.contains(&id) => {
                 Some(Self::Unmounted(detail))
             }
             (Process::Running | Process::Terminating | Process::Failed { .. }, ..) => None,
@@ -43,8 +49,8 @@ impl<'a> Loss<'a> {
         let replace = format!("run `{} replace {} {pod}`", ensemble.plugin(), ensemble.name());
         match self {
             Self::Node(node) => format!(
-                "{pod} was on node {node}, which does not answer: bring the node back, or run `kubectl delete node {node}` if it \
-                 is gone for good"
+                "{pod} was on node {node}, which does not answer: bring the node back, or turn it off and run `{}`",
+                out_of_service_command(node)
             ),
             Self::CutOff(node) => format!(
                 "{pod} and its volume are on node {node}, which does not answer: bring the node back, or {replace} if it is gone for good"

@@ -9,7 +9,8 @@ use super::observed::Observed;
 use crate::membership::MemberId;
 
 /// Keys of `spec.config` that override the limit of the container, the stronger one first.
-pub(crate) const OVERRIDES: [&str; 2] = ["memory.dataMaxBytes", "memory.limitBytes"];
+pub(crate) const OVERRIDES: [&str; 2] = ["memory.dataMaxBytes", LIMIT_KEY];
+const LIMIT_KEY: &str = "memory.limitBytes";
 
 /// Why no member may get the memory limit of the resource.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,12 +19,46 @@ pub struct TooSmall {
     pub member: MemberId,
     /// It has no size of the data, so that the operator need not publish it after each write.
     pub message: String,
-    /// A limit in bytes with room for the data to grow.
-    pub enough: u64,
+    pub remedy: MemoryRemedy,
+}
+
+/// The change of the resource that gives the data room.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MemoryRemedy {
+    /// This limit for the container, in bytes.
+    Limit(u64),
+    /// The removal of this key from `spec.config`.
+    RemoveSetting(&'static str),
 }
 
 impl TooSmall {
     pub(super) fn find(ensemble: &ZkEnsemble, observed: &Observed) -> Option<Self> {
+        Self::container_limit(ensemble, observed).or_else(|| Self::setting(ensemble, observed))
+    }
+
+    fn setting(ensemble: &ZkEnsemble, observed: &Observed) -> Option<Self> {
+        let (key, text) =
+            OVERRIDES.into_iter().find_map(|key| Some((key, ensemble.spec.config.get(key)?)))?;
+        let value: u64 = text.trim().parse().ok()?;
+        let is_process_limit = key == LIMIT_KEY;
+        let room =
+            if is_process_limit { MemoryBudget::of(usize::try_from(value).ok()?).data as u64 } else { value };
+
+        // A member that already has so little room loses nothing.
+        let suffers = |memory: &MemoryFacts| memory.data_max_bytes > room && memory.data_bytes >= room;
+        let (member, _) = observed.members.iter().find(|(_, member)| {
+            member.facts.as_ref().and_then(|facts| facts.memory.as_ref()).is_some_and(suffers)
+        })?;
+
+        let message = format!(
+            "no member is restarted, because {key} in spec.config ({text}) has room for only {} MiB of data, and the members have \
+             more: raise it, or delete znodes",
+            room >> 20
+        );
+        Some(Self { member: *member, message, remedy: MemoryRemedy::RemoveSetting(key) })
+    }
+
+    fn container_limit(ensemble: &ZkEnsemble, observed: &Observed) -> Option<Self> {
         let resources = ensemble.spec.resources.as_ref()?;
         let (text, limit) = limit_of(ensemble)?;
         let is_overridden = OVERRIDES.iter().any(|key| ensemble.spec.config.contains_key(*key));
@@ -49,7 +84,8 @@ impl TooSmall {
             memory.data_bytes.saturating_mul(2).saturating_add(128 << 20).checked_next_power_of_two();
         // The present limit restarts no member. Without one, a member reports the odd size of its node.
         let present = Some(memory.limit_bytes).filter(|limit| limit % (16 << 20) == 0 && meant.is_none());
-        Some(Self { member, message, enough: present.or(doubled).max(request).max(meant)? })
+        let enough = present.or(doubled).max(request).max(meant)?;
+        Some(Self { member, message, remedy: MemoryRemedy::Limit(enough) })
     }
 }
 

@@ -36,14 +36,10 @@ pub struct Observed {
     pub volumes: BTreeMap<MemberId, Volume>,
     /// The members' log volumes, if logs have their own.
     pub log_volumes: BTreeMap<MemberId, Volume>,
-    /// Members that do not answer, and whose volumes only a node that does not answer can use, each with that node.
-    pub cut_off: BTreeMap<MemberId, String>,
+    /// What keeps members from their volumes, or from new ones.
+    pub volume_limits: VolumeLimits,
     /// The nodes of lost pods that a user or the cloud has declared to be off.
     pub nodes_off: BTreeSet<String>,
-    /// Members whose pods have never started, because their nodes cannot mount their volumes.
-    pub unmounted: BTreeSet<MemberId>,
-    /// Members whose volumes only their own node can use, while a taint keeps new pods away from that node.
-    pub tied: BTreeSet<MemberId>,
     /// Whether an agent still runs that copies the members' data.
     pub agent_runs: bool,
     /// Secrets that members need ([`crate::secrets_of`]) and that do not exist.
@@ -61,6 +57,30 @@ pub struct Observed {
     pub refusals: BTreeMap<Revision, Refusal>,
     /// The nodes that can run a member. None if the platform has no nodes, or the operator may not read them.
     pub room: Option<Room>,
+    /// What decides whether clients can use the members' own Services.
+    pub member_services: MemberServices,
+}
+
+/// What keeps members from their volumes, or from new ones.
+#[derive(Clone, Debug, Default)]
+pub struct VolumeLimits {
+    /// Members that do not answer, and whose volumes only a node that does not answer can use, each with that node.
+    pub cut_off: BTreeMap<MemberId, String>,
+    /// Members whose pods have never started, because their nodes cannot mount their volumes.
+    pub unmounted: BTreeSet<MemberId>,
+    /// Members whose volumes only their own node can use, while a taint keeps new pods away from that node.
+    pub tied: BTreeSet<MemberId>,
+    /// The storage classes of the spec that the platform is known to lack.
+    pub missing_classes: BTreeSet<String>,
+}
+
+/// What decides whether clients can use the members' own Services.
+#[derive(Clone, Debug, Default)]
+pub struct MemberServices {
+    /// The members whose Services exist.
+    pub existing: BTreeSet<MemberId>,
+    /// The host names of the certificate that the members show to clients. They may be wildcards.
+    pub certificate_names: BTreeSet<String>,
 }
 
 /// The platform refuses to create a member.
@@ -120,10 +140,8 @@ impl Observed {
             history: History::default(),
             volumes: BTreeMap::new(),
             log_volumes: BTreeMap::new(),
-            cut_off: BTreeMap::new(),
+            volume_limits: VolumeLimits::default(),
             nodes_off: BTreeSet::new(),
-            unmounted: BTreeSet::new(),
-            tied: BTreeSet::new(),
             agent_runs: false,
             missing_secrets: Vec::new(),
             certificates: BTreeMap::new(),
@@ -132,6 +150,7 @@ impl Observed {
             old: OldEnsemble::default(),
             refusals: BTreeMap::new(),
             room: None,
+            member_services: MemberServices::default(),
         }
     }
 

@@ -1,5 +1,8 @@
 //! Notices when a quorum lacks a transaction that the ensemble had committed, as after a restore of all volumes from older
 //! copies. No member can know of that loss, so the status remembers the last commit.
+//!
+//! After a recovery, the old pods may have been a quorum that went on behind a partition. The operator learns their last commit
+//! when it fences them.
 
 use zk_crd::{ACKNOWLEDGE, LastCommit, LostWrites, Reason, ZkEnsembleStatus};
 use zk_jute::epochs::{Contains, EpochTable, Point};
@@ -9,7 +12,7 @@ use crate::concerns::scene::Scene;
 use crate::observation::facts::MemberFacts;
 use crate::observation::view::Seat;
 
-/// Sets `last_commit` and `lost_writes`.
+/// Sets `last_commit` and `lost_writes`, and removes the lost pods whose commits it has checked.
 pub(super) fn remember(scene: &Scene<'_>, old: &ZkEnsembleStatus, status: &mut ZkEnsembleStatus) {
     status.lost_writes.clone_from(&old.lost_writes);
     let voters = scene.view.seats.iter().filter(|seat| seat.voter).filter_map(Seat::facts);
@@ -30,7 +33,26 @@ pub(super) fn remember(scene: &Scene<'_>, old: &ZkEnsembleStatus, status: &mut Z
             mark.into_iter().chain([last_commit(leader)]).max_by_key(|commit| (commit.zxid, commit.began_ms));
     }
     status.last_commit = mark.map(|mark| LastCommit { zxid: mark.zxid.to_string(), began_ms: mark.began_ms });
+
+    if synced.len() >= scene.view.membership.quorum() {
+        check_fenced_pods(&synced, status);
+    }
     status.lost_writes.take_if(|lost| scene.ensemble.annotation(ACKNOWLEDGE) == Some(&lost.committed));
+}
+
+/// Reports the newest commit of a fenced pod that the quorum `synced` lacks.
+fn check_fenced_pods(synced: &[&MemberFacts], status: &mut ZkEnsembleStatus) {
+    for commit in status.lost_pods.iter().filter_map(|pod| pod.last_commit.as_ref()) {
+        let Ok(committed) = commit.zxid.parse::<Zxid>() else { continue };
+        let Some(found) = loss(synced, point(committed, commit.began_ms)) else { continue };
+
+        let reported = status.lost_writes.as_ref().and_then(|lost| lost.committed.parse::<Zxid>().ok());
+        if reported < Some(committed) {
+            status.lost_writes =
+                Some(LostWrites { committed: committed.to_string(), found: found.to_string() });
+        }
+    }
+    status.lost_pods.retain(|pod| pod.last_commit.is_none());
 }
 
 /// The zxid from which the members went on, if they lack `commit`. Where no table can tell, the order of the zxids decides.
@@ -59,7 +81,7 @@ fn table(facts: &MemberFacts) -> EpochTable {
 }
 
 /// A zxid with the counter 0 names no transaction. Then the last commit is the end of an earlier epoch.
-fn last_commit(facts: &MemberFacts) -> Point {
+pub(crate) fn last_commit(facts: &MemberFacts) -> Point {
     let (table, zxid) = (table(facts), zk_jute::Zxid(facts.zxid_committed.0));
     let earlier = table.rows().iter().rfind(|row| row.zxid < zxid && row.zxid.counter() != 0);
     earlier.copied().filter(|_| zxid.counter() == 0).unwrap_or_else(|| table.point(zxid))

@@ -8,7 +8,7 @@ mod elections;
 pub mod events;
 pub mod kinds;
 pub mod last_copy;
-mod lost_writes;
+pub(crate) mod lost_writes;
 mod memory;
 mod migration_status;
 mod missed;
@@ -32,6 +32,7 @@ use crate::concerns::agenda::Decision;
 use crate::concerns::scene::Scene;
 use crate::concerns::turn::Concern;
 use crate::concerns::{bootstrap, handover, recovery, reload, storage, storage_class, vote_bound};
+use crate::connection;
 use crate::membership::Membership;
 use crate::observation::facts::{MemberFacts, in_resync};
 use crate::observation::loss::Loss;
@@ -125,7 +126,8 @@ fn connection_string(scene: &Scene<'_>) -> String {
         members.observers.clear();
     }
     let secure = client_tls(ensemble).is_some_and(|tls| !tls.plaintext);
-    observed.layout.connection(ensemble.name(), members.ids(), secure)
+    let has_service = |id| connection::is_service_usable(ensemble, observed, id);
+    connection::connection_string(ensemble, &observed.layout, members.ids(), secure, has_service)
 }
 
 /// The concern that acts. If none does, the first one that waits.

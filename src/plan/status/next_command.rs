@@ -13,7 +13,8 @@ use crate::concerns::{deleted_claims, recovery, relocation, requests, resync, st
 use crate::membership::MemberId;
 use crate::observation::facts::{discard_command, has_faulty_files, in_resync};
 use crate::observation::history::Disk;
-use crate::observation::loss::Loss;
+use crate::observation::loss::{Loss, out_of_service_command};
+use crate::observation::memory_limit::MemoryRemedy;
 use crate::observation::observed::Process;
 use crate::observation::view::{Leadership, Seat, Standing};
 
@@ -35,7 +36,7 @@ pub(super) fn choose(scene: &Scene<'_>, status: &ZkEnsembleStatus) -> Option<Nex
     // The first command loses nothing. A member that gets back its volume on another node may make the others needless.
     advisor
         .restore_vote()
-        .or_else(|| advisor.delete_nodes())
+        .or_else(|| advisor.taint_nodes())
         .or(first)
         .or_else(|| advisor.raise_memory())
         .or_else(|| advisor.add_voters())
@@ -91,17 +92,20 @@ impl Advisor<'_> {
         self.scene.view.all().filter(|seat| is(seat)).map(|seat| seat.id).collect()
     }
 
-    fn delete_nodes(&self) -> Option<NextCommand> {
+    fn taint_nodes(&self) -> Option<NextCommand> {
         let node = |seat: &Seat<'_>| match seat.loss? {
-            Loss::Node(node) => Some(node.to_owned()),
+            Loss::Node(node) if !self.scene.observed.nodes_off.contains(node) => Some(node.to_owned()),
             _ => None,
         };
         let mut nodes: Vec<String> = self.scene.view.all().filter_map(node).collect();
         nodes.sort_unstable();
         nodes.dedup();
-        let purpose =
-            if nodes.len() > 1 { "If the nodes are gone for good" } else { "If the node is gone for good" };
-        let command = format!("kubectl delete node {}", nodes.join(" "));
+        let purpose = if nodes.len() > 1 {
+            "If you cannot bring the nodes back, turn them off, and let their pods start elsewhere"
+        } else {
+            "If you cannot bring the node back, turn it off, and let its pods start elsewhere"
+        };
+        let command = out_of_service_command(&nodes.join(" "));
         (!nodes.is_empty()).then(|| NextCommand { purpose: purpose.to_owned(), command })
     }
 
@@ -216,9 +220,16 @@ impl Advisor<'_> {
     }
 
     fn raise_memory(&self) -> Option<NextCommand> {
-        let enough = self.scene.view.too_small.as_ref().map(|limit| limit.enough);
-        let memory = enough.or_else(|| super::memory::doubled_limit(self.scene)).map(in_words);
-        self.resize("To give the data room", &Sizes { memory, ..Sizes::default() })
+        const PURPOSE: &str = "To give the data room";
+
+        let bytes = match self.scene.view.too_small.as_ref().map(|limit| limit.remedy) {
+            Some(MemoryRemedy::RemoveSetting(key)) => {
+                return self.patch(PURPOSE, &json!({ "config": { key: null } }));
+            }
+            Some(MemoryRemedy::Limit(bytes)) => bytes,
+            None => super::memory::doubled_limit(self.scene)?,
+        };
+        self.resize(PURPOSE, &Sizes { memory: Some(in_words(bytes)), ..Sizes::default() })
     }
 
     fn add_voters(&self) -> Option<NextCommand> {

@@ -89,7 +89,7 @@ pub fn of(ensemble: &ZkEnsemble, now: Timestamp) -> (Mood, &'static str) {
 }
 
 /// When the operator last wrote a status that it should have renewed since. An earlier operator does not record that.
-fn stale_since(status: &ZkEnsembleStatus, now: Timestamp) -> Option<Timestamp> {
+pub(super) fn stale_since(status: &ZkEnsembleStatus, now: Timestamp) -> Option<Timestamp> {
     let renewed =
         status.renewed_at.as_ref().filter(|_| !status.has_reason(ConditionType::Ready, Reason::Invalid))?;
     (now.duration_since(renewed.0).as_secs() > STALE_SECONDS).then_some(renewed.0)

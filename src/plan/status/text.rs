@@ -7,13 +7,13 @@ use k8s_openapi::jiff::Timestamp;
 use zk_crd::{MemberStatus, Phase, ZkEnsemble};
 use zk_plain::{Plain, table};
 
-use super::wording::shortened;
+use super::wording::{age, shortened};
 use super::{kinds, missed, summary};
 
 /// An operator that does not run, or gets no answers from the API server, cannot say so in the status.
 const OUTDATED: &str = "the operator has not processed the last change: if this stays, check that its pod is ready, and read its log";
-const MISSED: &str = "The operator has not reported that, so the rest is out of date. Check that the operator runs:\n    \
-     kubectl get pods --all-namespaces -l app.kubernetes.io/name=zk-operator";
+const MISSED: &str = "The operator has not reported that, so the rest is out of date.";
+const CHECK_OPERATOR: &str = "Check that the operator runs:\n    kubectl get pods --all-namespaces -l app.kubernetes.io/name=zk-operator";
 
 const HEADER: [&str; 11] =
     ["MEMBER", "ID", "ROLE", "EPOCH", "ZXID", "LAG", "DISK", "REVISION", "RESTARTS", "NODE", "STATE"];
@@ -47,7 +47,7 @@ pub fn text(ensemble: &ZkEnsemble, pods: &[Pod], now: Timestamp) -> String {
         let separator = if figures.is_empty() { "" } else { "; " };
         writeln!(text, "{}{separator}{}", summary::of(ensemble, now).1, Plain(&figures.join(", ")))
     } else {
-        writeln!(text, "unknown\n  {}\n  {MISSED}", Plain(&missed.join(" ")))
+        writeln!(text, "unknown\n  {}\n  {MISSED} {CHECK_OPERATOR}", Plain(&missed.join(" ")))
     };
     if status.observed_generation < ensemble.metadata.generation {
         let _ = writeln!(text, "  {OUTDATED}");
@@ -67,6 +67,18 @@ pub fn text(ensemble: &ZkEnsemble, pods: &[Pod], now: Timestamp) -> String {
     }
     let rows = status.members.iter().map(row);
     text + &table::aligned(std::iter::once(HEADER.map(str::to_owned)).chain(rows))
+}
+
+/// Why no user should act on the status of `ensemble`, with the remedy. None if the status is current as far as `pods` show.
+#[must_use]
+pub fn out_of_date(ensemble: &ZkEnsemble, pods: &[Pod], now: Timestamp) -> Option<String> {
+    let missed = missed::changes(ensemble, pods, now);
+    if !missed.is_empty() {
+        return Some(format!("{}\n  {MISSED} {CHECK_OPERATOR}", Plain(&missed.join(" "))));
+    }
+
+    let renewed = summary::stale_since(ensemble.status.as_ref()?, now)?;
+    Some(format!("The operator no longer renews it ({}). {CHECK_OPERATOR}", age(renewed, now)))
 }
 
 fn row(member: &MemberStatus) -> [String; 11] {
@@ -115,6 +127,12 @@ mod tests {
         .expect("an ensemble");
         let pod = serde_json::json!({ "metadata": { "name": "zoo-0", "creationTimestamp": "2026-01-01T00:01:00Z" } });
         let pods = [serde_json::from_value(pod).expect("a pod")];
+        let at = |time: &str| format!("2026-01-01T{time}Z").parse().expect("a time");
+        assert!(
+            out_of_date(&zoo, &pods, at("00:02:00")).is_some_and(|why| why.contains("zoo-0 is not ready"))
+        );
+        assert_eq!(out_of_date(&zoo, &[], at("00:02:00")), None);
+        assert!(out_of_date(&zoo, &[], at("00:06:00")).is_some_and(|why| why.contains("no longer renews")));
         let shown = super::text(&zoo, &pods, "2026-01-01T00:02:00Z".parse().expect("a time"));
         assert!(shown.contains(MISSED) && !shown.contains("resync"), "{shown}");
         assert!(text(&zoo).contains("kubectl zk resync zoo 2"));

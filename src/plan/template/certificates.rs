@@ -31,6 +31,7 @@ pub(crate) fn members_name(ensemble: &ZkEnsemble) -> String {
 
 /// The name of a member's own Service. It differs from that of the pod, because another ensemble may have that name and
 /// a Service with it.
-pub(crate) fn member_service(ensemble: &ZkEnsemble, id: MemberId) -> String {
+#[must_use]
+pub fn member_service(ensemble: &ZkEnsemble, id: MemberId) -> String {
     format!("{}-member-{id}", ensemble.name())
 }

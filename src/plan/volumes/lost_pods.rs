@@ -5,10 +5,12 @@
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
-use zk_crd::LostPod;
+use zk_crd::{LastCommit, LostPod};
 
 use crate::membership::MemberId;
+use crate::observation::facts::MemberFacts;
 use crate::observation::observed::Observed;
+use crate::status::lost_writes;
 
 /// Seconds after a replacement for which the operator looks for the old pod.
 const SEARCH_SECONDS: i64 = 7 * 24 * 3600;
@@ -35,6 +37,7 @@ pub fn remember<'a>(
             node: member.node.as_ref().filter(|node| node.is_down && is_silent(*id))?.name.clone(),
             address: address(*id)?.to_owned(),
             claimed_at: Time(observed.volumes.get(id)?.created_at),
+            last_commit: None,
         })
     });
     all.extend(lost.filter(|pod| !before.contains(pod)));
@@ -45,6 +48,13 @@ pub fn remember<'a>(
 #[must_use]
 pub fn replaced_at(pod: &LostPod, observed: &Observed) -> Option<Timestamp> {
     Some(observed.volumes.get(&MemberId(pod.member))?.created_at).filter(|time| *time != pod.claimed_at.0)
+}
+
+/// The last commit that an old pod knows. The present members lack it if the old pods went on as a quorum of their own.
+#[must_use]
+pub fn last_commit(facts: &MemberFacts) -> LastCommit {
+    let commit = lost_writes::last_commit(facts);
+    LastCommit { zxid: commit.zxid.to_string(), began_ms: commit.began_ms }
 }
 
 /// Whether a process is too old to be that of a pod with this time of creation, even if the clocks differ by 30 s.

@@ -67,6 +67,7 @@ rules:
     resources:
     - pods
     verbs:
+    - get
     - list
     - watch
     - delete
@@ -133,6 +134,13 @@ rules:
     - ""
     resources:
     - persistentvolumes
+    verbs:
+    - get
+    - list
+  - apiGroups:
+    - storage.k8s.io
+    resources:
+    - storageclasses
     verbs:
     - get
   - apiGroups:
@@ -356,7 +364,7 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     helm.sh/chart: zk-operator-0.3.0
 spec:
-  replicas: 1
+  replicas: 2
   strategy:
     type: RollingUpdate
     rollingUpdate:
@@ -425,3 +433,29 @@ spec:
               drop:
               - ALL
             readOnlyRootFilesystem: true
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels:
+                    app.kubernetes.io/name: zk-operator
+                    app.kubernetes.io/instance: zk-operator
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: topology.kubernetes.io/zone
+                labelSelector:
+                  matchLabels:
+                    app.kubernetes.io/name: zk-operator
+                    app.kubernetes.io/instance: zk-operator
+      tolerations:
+        - effect: NoExecute
+          key: node.kubernetes.io/unreachable
+          operator: Exists
+          tolerationSeconds: 15
+        - effect: NoExecute
+          key: node.kubernetes.io/not-ready
+          operator: Exists
+          tolerationSeconds: 15

@@ -141,6 +141,7 @@ rules:
     resources:
     - pods
     verbs:
+    - get
     - list
     - watch
     - delete
@@ -207,6 +208,13 @@ rules:
     - ""
     resources:
     - persistentvolumes
+    verbs:
+    - get
+    - list
+  - apiGroups:
+    - storage.k8s.io
+    resources:
+    - storageclasses
     verbs:
     - get
   - apiGroups:
@@ -565,9 +573,34 @@ spec:
             readOnlyRootFilesystem: true
       nodeSelector:
         kubernetes.io/os: linux
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels:
+                    app.kubernetes.io/name: zk-operator
+                    app.kubernetes.io/instance: zk-operator
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: topology.kubernetes.io/zone
+                labelSelector:
+                  matchLabels:
+                    app.kubernetes.io/name: zk-operator
+                    app.kubernetes.io/instance: zk-operator
       tolerations:
         - key: dedicated
           operator: Exists
+        - effect: NoExecute
+          key: node.kubernetes.io/unreachable
+          operator: Exists
+          tolerationSeconds: 15
+        - effect: NoExecute
+          key: node.kubernetes.io/not-ready
+          operator: Exists
+          tolerationSeconds: 15
       priorityClassName: system-cluster-critical
 ---
 # Source: zk-operator/templates/monitors.yaml

@@ -54,6 +54,7 @@ rules:
     resources:
     - pods
     verbs:
+    - get
     - list
     - watch
     - delete
@@ -245,6 +246,7 @@ rules:
     resources:
     - pods
     verbs:
+    - get
     - list
     - watch
     - delete
@@ -509,3 +511,20 @@ spec:
               drop:
               - ALL
             readOnlyRootFilesystem: true
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels:
+                    app.kubernetes.io/name: zk-operator
+                    app.kubernetes.io/instance: zk-operator
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: topology.kubernetes.io/zone
+                labelSelector:
+                  matchLabels:
+                    app.kubernetes.io/name: zk-operator
+                    app.kubernetes.io/instance: zk-operator

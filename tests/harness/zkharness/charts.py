@@ -37,4 +37,4 @@ class Release:
         self.helm("uninstall", "--wait", f"--timeout={TIMEOUT_S}s")
 
     def log(self):
-        return self.namespace.kubectl("logs", "deployment/zk-operator", "--tail=-1")
+        return self.namespace.kubectl("logs", "deployment/zk-operator", "--all-pods", "--tail=-1")

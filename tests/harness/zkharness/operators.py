@@ -1,5 +1,6 @@
-"""`zk-operator run` as a process beside the cluster, for the ensembles of one namespace or of all."""
+"""`zk-operator run` as a process beside the cluster, for the ensembles of one namespace or of all. It has the chart's role."""
 
+import itertools
 import os
 import signal
 import subprocess
@@ -8,6 +9,7 @@ from urllib.request import Request, urlopen
 
 import pytest
 
+from . import roles
 from .ports import free_port
 from .servers import REPO, STOP_TIMEOUT_S, server_binary, wait_until
 
@@ -16,19 +18,30 @@ CRD = REPO / "crds"
 WATCHES_NODES = pytest.mark.parametrize("operator", [{"everywhere": True}], indirect=True, ids=["all-namespaces"])
 
 
+# The operator logs these for each request that its role does not allow.
+LACKS_PERMISSION = "the operator's role lacks a permission"
+LACKS_OPTIONAL_PERMISSION = "the operator's role lacks an optional permission"
+
+
 class Operator:
+    """A request that the role refuses fails the test when the operator ends, unless the test sets `expects_refusals`."""
+
     def __init__(self, namespace, log, *arguments, everywhere=False):
         self.namespace = namespace
         self.log = log
         self.arguments = arguments if everywhere else ("--namespace", namespace.name, *arguments)
         self.port = free_port()
         self.process = None
+        self.expects_refusals = False
+        self.watched = [value for flag, value in itertools.pairwise(self.arguments) if flag == "--namespace"]
+        roles.grant(namespace, self.watched, authenticates="--admin-authentication" in arguments)
 
     def start(self):
         """Starts the process and waits until it is ready."""
         binary = Path(server_binary()).with_name("zk-operator")
         command = [binary, "run", "--lease-namespace", self.namespace.name, *self.arguments]
-        environment = dict(os.environ, KUBECONFIG=os.environ["E2E_KUBECONFIG"])
+        kubeconfig = roles.write_kubeconfig(self.namespace, Path(self.log).with_suffix(".kubeconfig"))
+        environment = dict(os.environ, KUBECONFIG=str(kubeconfig))
         with open(self.log, "ab") as log:
             self.process = subprocess.Popen([*command, "--admin-address", f"127.0.0.1:{self.port}"], stdout=log, stderr=log, env=environment)
         try:
@@ -63,8 +76,16 @@ class Operator:
         if self.process.poll() is None:
             self.process.send_signal(number)
         try:
-            return self.process.wait(STOP_TIMEOUT_S)
+            code = self.process.wait(STOP_TIMEOUT_S)
         except subprocess.TimeoutExpired:
             self.process.kill()
             self.process.wait()
             raise
+
+        assert self.expects_refusals or not self.refusals(), "\n".join(self.refusals())
+        return code
+
+    def refusals(self) -> list[str]:
+        """The lines of the log about requests that the role should allow. Only a ClusterRole can grant all optional permissions."""
+        signs = [LACKS_PERMISSION] if self.watched else [LACKS_PERMISSION, LACKS_OPTIONAL_PERMISSION]
+        return [line for line in Path(self.log).read_text(errors="replace").splitlines() if any(sign in line for sign in signs)]

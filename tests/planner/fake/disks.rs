@@ -23,6 +23,8 @@ pub(crate) struct Disks {
     pub(crate) unbound: std::collections::BTreeSet<MemberId>,
     /// A storage class that does not exist.
     pub(crate) missing_class: Option<String>,
+    /// Whether the operator may read classes, and so knows of the missing one.
+    pub(crate) classes_are_readable: bool,
     /// Members measure their disks only every so many ticks.
     pub(crate) measured_every: u64,
     /// The size that each member last measured.

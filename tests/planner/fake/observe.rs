@@ -36,15 +36,9 @@ impl Fake {
             history: self.history.clone(),
             volumes: self.volumes.clone(),
             log_volumes: self.log_volumes.clone(),
-            cut_off: self.cut_off(),
+            volume_limits: self.volume_limits(),
             nodes_off: self.disks.nodes_off.clone(),
-            unmounted: self
-                .members
-                .iter()
-                .filter(|(_, it)| it.store.unmountable)
-                .map(|(id, _)| *id)
-                .collect(),
-            tied: self.members.keys().copied().filter(|id| self.is_tied(*id)).collect(),
+            member_services: Default::default(),
             agent_runs: self.last_copy > 0,
             missing_secrets,
             certificates: self.certificates.clone(),
@@ -61,6 +55,25 @@ impl Fake {
         observed.note(&self.ensemble, self.now);
         self.history = observed.history.clone();
         observed
+    }
+
+    fn volume_limits(&self) -> zk_plan::VolumeLimits {
+        let is_known_to_be_missing = |class: &&String| {
+            self.disks.classes_are_readable && self.disks.missing_class.as_ref() == Some(class)
+        };
+        let class = self.ensemble.spec.storage.storage_class_name.iter();
+
+        zk_plan::VolumeLimits {
+            cut_off: self.cut_off(),
+            unmounted: self
+                .members
+                .iter()
+                .filter(|(_, it)| it.store.unmountable)
+                .map(|(id, _)| *id)
+                .collect(),
+            tied: self.members.keys().copied().filter(|id| self.is_tied(*id)).collect(),
+            missing_classes: class.filter(is_known_to_be_missing).cloned().collect(),
+        }
     }
 
     fn observe_member(&self, id: MemberId, member: &FakeMember) -> ObservedMember {

@@ -10,7 +10,14 @@ use super::Fake;
 
 fn merge(into: &mut Value, patch: Value) {
     match patch {
-        Value::Object(fields) => fields.into_iter().for_each(|(name, value)| merge(&mut into[name], value)),
+        Value::Object(fields) => {
+            for (name, value) in fields {
+                match into.as_object_mut() {
+                    Some(object) if value.is_null() => drop(object.remove(&name)),
+                    _ => merge(&mut into[name], value),
+                }
+            }
+        }
         other => *into = other,
     }
 }
@@ -51,8 +58,8 @@ impl Fake {
                 self.annotate(FENCE, "[]")
             }
             ["zk", "resume", "zoo"] => self.annotate(PAUSE, "false"),
-            ["delete", "node", ..] => {
-                for node in &words[3..] {
+            ["taint", "node", ref nodes @ .., "node.kubernetes.io/out-of-service=nodeshutdown:NoExecute"] => {
+                for node in nodes {
                     self.delete(MemberId(
                         node.trim_start_matches("node-").parse().expect("a node of a member"),
                     ));

@@ -28,7 +28,7 @@ impl Blueprint<'_> {
             });
             let mut names = BTreeSet::from([members_name(self.ensemble)]);
             if let Some(client) = client_tls(self.ensemble).filter(|client| client.secret_name == secret) {
-                names.extend(self.names_for_clients().chain(client.dns_names.iter().cloned()));
+                names.extend(self.names_for_clients().into_iter().chain(client.dns_names.iter().cloned()));
                 if !client.ip_addresses.is_empty() {
                     spec["ipAddresses"] = json!(client.ip_addresses);
                 }
@@ -40,11 +40,23 @@ impl Blueprint<'_> {
     }
 
     /// The names of all Services and of the members.
-    fn names_for_clients(&self) -> impl Iterator<Item = String> {
-        let own = service::per_member(self).into_iter().map(|service| service.name);
-        let services = own.chain([self.ensemble.name().to_owned(), self.headless()]);
+    fn names_for_clients(&self) -> Vec<String> {
+        let mut names = Vec::new();
+        for service in [self.ensemble.name(), &self.headless()] {
+            names.extend(service_names(self.ensemble, service));
+        }
+
         // Clients accept no wildcard with only one label after it.
-        let members = service_names(self.ensemble, &format!("*.{}", self.headless())).into_iter().skip(1);
-        services.flat_map(|service| service_names(self.ensemble, &service)).chain(members)
+        names.extend(service_names(self.ensemble, &format!("*.{}", self.headless())).into_iter().skip(1));
+
+        for service in service::per_member(self) {
+            let [short @ .., full] = service_names(self.ensemble, &service.name);
+            // The connection string has the full name. An issuer is more likely to refuse the short ones.
+            names.push(full);
+            if self.ensemble.spec.service.per_member.is_some() {
+                names.extend(short);
+            }
+        }
+        names
     }
 }

@@ -14,6 +14,8 @@ pub const MANAGER: &str = "zk-operator";
 /// Label of a volume claim with the UID of its resource. A new resource may have the name of a deleted one, but never
 /// its UID.
 pub const OWNER_UID: &str = "zkensemble.dev/uid";
+/// The label of a member's own Service, with the id of that member.
+pub(super) const MEMBER: &str = "zkensemble.dev/member";
 pub(super) const NAME: &str = "app.kubernetes.io/name";
 const COMPONENT: &str = "app.kubernetes.io/component";
 /// The value is not `zookeeper`, because other charts use that, and the selectors must not match their pods.

@@ -103,7 +103,7 @@ impl Blueprint<'_> {
         all
     }
 
-    /// A Service for each member, if the resource asks for them.
+    /// A Service for each member. The ensemble also runs without them.
     #[must_use]
     pub fn member_services(&self) -> Vec<Manifest> {
         service::per_member(self)

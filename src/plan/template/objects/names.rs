@@ -26,7 +26,10 @@ pub fn was_made_for(ensemble: &ZkEnsemble, kind: Kind, object: &ObjectMeta) -> b
         Component::ALL.into_iter().any(|component| name == labels::stateful_set_name(own, component))
     } else if kind == Kind::of::<Service>() {
         let id = suffix.strip_prefix("-member-").and_then(|id| id.parse().ok()).map(MemberId);
-        let is_wanted = |id| spec.service.per_member.is_some() && Membership::wanted(spec).contains(id);
+        // Earlier operators made such a Service only for `perMember`, so a user may have made one of this name.
+        let is_marked = object.labels.as_ref().is_some_and(|all| all.contains_key(labels::MEMBER));
+        let is_wanted =
+            |id| (is_marked || spec.service.per_member.is_some()) && Membership::wanted(spec).contains(id);
         ["", "-headless"].contains(&suffix) || id.is_some_and(is_wanted)
     } else if kind == Kind::of::<NetworkPolicy>() {
         spec.network_policy.enabled && ["", ".agents"].contains(&suffix)

@@ -1,12 +1,12 @@
-//! The Services of an ensemble: one gives each member a name, one accepts clients, and optionally there is one for each
-//! member, for clients outside of the cluster.
+//! The Services of an ensemble: one gives each pod a name, one accepts clients for all members, and one for each member gives
+//! that member an address that outlives its pod.
 
 use std::collections::BTreeSet;
 
 use k8s_openapi::api::core::v1::{PodSpec, Service};
 use serde::Serialize;
 use serde_json::{Value, json};
-use zk_crd::{IpFamilies, IpFamilyPolicy, MEMBER_ID, MemberServiceSpec, ZkEnsemble};
+use zk_crd::{IpFamilies, IpFamilyPolicy, MEMBER_ID, ZkEnsemble};
 
 use super::{Blueprint, Manifest, labels};
 use crate::layout::{POD_ADMIN_PORT, POD_SECURE_PORT};
@@ -87,27 +87,35 @@ pub(super) fn client(blueprint: &Blueprint<'_>) -> Value {
 /// address is known before the member joins. A member that leaves the configuration for some time keeps its address,
 /// which a load balancer may not assign again.
 pub(super) fn per_member(blueprint: &Blueprint<'_>) -> Vec<Manifest> {
-    let spec = &blueprint.ensemble.spec;
-    let Some(service) = &spec.service.per_member else { return Vec::new() };
-    let wanted = Membership::wanted(spec);
+    let wanted = Membership::wanted(&blueprint.ensemble.spec);
     let members: BTreeSet<MemberId> = wanted.ids().chain(blueprint.members.ids()).collect();
-    members.into_iter().map(|id| of_member(blueprint, service, id)).collect()
+    members.into_iter().map(|id| of_member(blueprint, id)).collect()
 }
 
-fn of_member(blueprint: &Blueprint<'_>, service: &MemberServiceSpec, id: MemberId) -> Manifest {
+fn of_member(blueprint: &Blueprint<'_>, id: MemberId) -> Manifest {
     let name = blueprint.ensemble.name();
     let mut selector = labels::selector(name, None);
     // The StatefulSet controller labels each pod with its name.
     let pod = blueprint.layout.address(name, id).name;
     selector.insert("statefulset.kubernetes.io/pod-name".to_owned(), pod.into());
     let mut spec =
-        json!({ "type": service.type_, "selector": selector, "ports": served(client_ports(blueprint)) });
+        json!({ "type": "ClusterIP", "selector": selector, "ports": served(client_ports(blueprint)) });
     add(&mut spec, &families(blueprint));
-    add(&mut spec, &service.external);
-    let own =
-        |(key, value): (&String, &String)| (key.clone(), value.replace(MEMBER_ID, &id.to_string()).into());
-    let annotations: serde_json::Map<String, Value> = service.annotations.iter().map(own).collect();
-    let body = json!({ "metadata": { "labels": service.labels, "annotations": annotations }, "spec": spec });
+
+    let mut metadata = json!({});
+    if let Some(external) = &blueprint.ensemble.spec.service.per_member {
+        spec["type"] = json!(external.type_);
+        add(&mut spec, &external.external);
+
+        let own = |(key, value): (&String, &String)| {
+            (key.clone(), value.replace(MEMBER_ID, &id.to_string()).into())
+        };
+        let annotations: serde_json::Map<String, Value> = external.annotations.iter().map(own).collect();
+        metadata = json!({ "labels": external.labels, "annotations": annotations });
+    }
+    metadata["labels"][labels::MEMBER] = id.to_string().into();
+
+    let body = json!({ "metadata": metadata, "spec": spec });
     blueprint.manifest::<Service>(&member_service(blueprint.ensemble, id), body)
 }
 

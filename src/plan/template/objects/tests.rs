@@ -127,7 +127,8 @@ fn selectors_match_the_pods_they_mean_and_rest_on_labels_that_never_change() {
         .map(|set| &set.body["spec"]["template"]["metadata"]["labels"])
         .collect();
     let mut met = 0;
-    for manifest in &all {
+    // A member's own Service selects by the label that Kubernetes gives its pod, and has a test of its own.
+    for manifest in all.iter().filter(|manifest| !manifest.name.starts_with("zoo-member-")) {
         let selector = &manifest.body["spec"]["selector"];
         let selector = selector.get("matchLabels").unwrap_or(selector);
         let Some(wanted) = selector.as_object() else { continue };

@@ -1,0 +1,80 @@
+//! Finds the storage classes in the spec that give no volume, so that a typing error costs no member its volume.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use k8s_openapi::api::core::v1::PersistentVolume;
+use k8s_openapi::api::storage::v1::StorageClass;
+use kube::api::{Api, ListParams};
+use zk_crd::ZkEnsemble;
+
+use super::Cluster;
+use super::claims::class;
+use super::seen::Seen;
+
+/// How long a result is used. The search can list all PersistentVolumes of the cluster.
+const VALID: Duration = Duration::from_secs(10);
+
+/// The result of the last search.
+#[derive(Debug)]
+pub(super) struct ClassSearch {
+    wanted: BTreeSet<String>,
+    missing: BTreeSet<String>,
+    at: Instant,
+}
+
+impl Cluster {
+    /// The classes of the spec that no bound claim of the ensemble has, and that the cluster does not know. If the operator may
+    /// not read classes, it takes each to exist.
+    pub(super) async fn missing_classes(
+        &self,
+        ensemble: &ZkEnsemble,
+        seen: &Seen,
+        last: &mut Option<ClassSearch>,
+    ) -> BTreeSet<String> {
+        let storage = &ensemble.spec.storage;
+        let log_class = storage.log.as_ref().and_then(|log| log.storage_class_name.as_ref());
+        let in_use: BTreeSet<&str> = seen
+            .claims
+            .iter()
+            .filter(|claim| claim.spec.as_ref().is_some_and(|spec| spec.volume_name.is_some()))
+            .filter_map(class)
+            .collect();
+        // A new ensemble has nothing to lose. The empty name asks for a volume without a class.
+        let wanted: BTreeSet<String> = storage
+            .storage_class_name
+            .iter()
+            .chain(log_class)
+            .filter(|name| {
+                seen.observed.membership.is_some() && !name.is_empty() && !in_use.contains(name.as_str())
+            })
+            .cloned()
+            .collect();
+
+        if let Some(last) = last.as_ref().filter(|last| last.wanted == wanted && last.at.elapsed() < VALID) {
+            return last.missing.clone();
+        }
+
+        let mut missing = BTreeSet::new();
+        for name in &wanted {
+            if matches!(self.has_class(name).await, Ok(false)) {
+                missing.insert(name.clone());
+            }
+        }
+        *last = Some(ClassSearch { wanted, missing: missing.clone(), at: Instant::now() });
+        missing
+    }
+
+    async fn has_class(&self, name: &str) -> Result<bool, kube::Error> {
+        if Api::<StorageClass>::all(self.client.clone()).get_metadata_opt(name).await?.is_some() {
+            return Ok(true);
+        }
+
+        // Volumes that an administrator has created can name a class that has no object.
+        let volumes = Api::<PersistentVolume>::all(self.client.clone());
+        let volumes = volumes.list(&ListParams::default().match_any()).await?.items;
+        Ok(volumes
+            .into_iter()
+            .any(|volume| volume.spec.and_then(|spec| spec.storage_class_name).as_deref() == Some(name)))
+    }
+}
