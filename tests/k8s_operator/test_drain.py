@@ -6,6 +6,7 @@ import pytest
 from zkharness import names
 from zkharness.clients import client
 from zkharness.kubernetes import kubectl, machine
+from zkharness.operators import READS_VOLUMES
 from zkharness.resources import ZkEnsemble
 from zkharness.servers import wait_until
 from zkharness.volumes import Volume
@@ -42,6 +43,7 @@ def end_leader(namespace, zoo, zk, end):
 
 
 @pytest.mark.slice
+@READS_VOLUMES
 def test_a_leader_hands_over_and_drains_when_it_is_deleted_evicted_or_its_node_is_emptied(operator, namespace, story):
     """No other member can be evicted until the leader is back."""
     zoo = ZkEnsemble(namespace, "drained").apply().wait_rolled_out()

@@ -47,8 +47,8 @@ fn member_tells_every_field_with_the_epochs_and_the_disk_read_anew() {
                   current_epoch current_epoch_disk data_error digest_mismatches digests disk_free_bytes disk_full disk_reserve disk_slow disk_stale \
                   disk_state disk_total_bytes diverged doubt draining epoch_files_error epochs error fence_reason fenced following heals_alone inodes_free kept_histories last_fault \
                   leader_id memory my_id no_history observers outstanding promised reload resync role self_check sessions set_aside \
-                  sync_queue_depth synced synced_observers synced_voters synchronization trusted uptime_ms version voters zone zxid_applied \
-                  zxid_committed zxid_logged";
+                  sync_queue_depth synced synced_observers synced_voters synchronization trusted uptime_ms version voters zone zxid_appended \
+                  zxid_applied zxid_committed zxid_logged";
     let found: Vec<&str> = facts.as_object().expect("object").keys().map(String::as_str).collect();
     assert_eq!(found, fields.split_whitespace().collect::<Vec<_>>());
     assert_eq!(

@@ -16,6 +16,8 @@ from .servers import REPO, STOP_TIMEOUT_S, server_binary, wait_until
 CRD = REPO / "crds"
 # A mark for tests whose `operator` must watch nodes. Only one for the whole cluster does.
 WATCHES_NODES = pytest.mark.parametrize("operator", [{"everywhere": True}], indirect=True, ids=["all-namespaces"])
+# A mark for tests whose `operator` must read PersistentVolumes, and must not move the lead off a cordoned node before a drain does.
+READS_VOLUMES = pytest.mark.parametrize("operator", [{"has_cluster_role": True}], indirect=True, ids=["cluster-role"])
 
 
 # The operator logs these for each request that its role does not allow.
@@ -26,15 +28,16 @@ LACKS_OPTIONAL_PERMISSION = "the operator's role lacks an optional permission"
 class Operator:
     """A request that the role refuses fails the test when the operator ends, unless the test sets `expects_refusals`."""
 
-    def __init__(self, namespace, log, *arguments, everywhere=False):
+    def __init__(self, namespace, log, *arguments, everywhere=False, has_cluster_role=False):
         self.namespace = namespace
         self.log = log
         self.arguments = arguments if everywhere else ("--namespace", namespace.name, *arguments)
         self.port = free_port()
         self.process = None
         self.expects_refusals = False
-        self.watched = [value for flag, value in itertools.pairwise(self.arguments) if flag == "--namespace"]
-        roles.grant(namespace, self.watched, authenticates="--admin-authentication" in arguments)
+        watched = [value for flag, value in itertools.pairwise(self.arguments) if flag == "--namespace"]
+        self.role_namespaces = [] if has_cluster_role else watched
+        roles.grant(namespace, self.role_namespaces, authenticates="--admin-authentication" in arguments)
 
     def start(self):
         """Starts the process and waits until it is ready."""
@@ -87,5 +90,5 @@ class Operator:
 
     def refusals(self) -> list[str]:
         """The lines of the log about requests that the role should allow. Only a ClusterRole can grant all optional permissions."""
-        signs = [LACKS_PERMISSION] if self.watched else [LACKS_PERMISSION, LACKS_OPTIONAL_PERMISSION]
+        signs = [LACKS_PERMISSION] if self.role_namespaces else [LACKS_PERMISSION, LACKS_OPTIONAL_PERMISSION]
         return [line for line in Path(self.log).read_text(errors="replace").splitlines() if any(sign in line for sign in signs)]
