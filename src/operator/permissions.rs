@@ -29,7 +29,13 @@ struct Permission {
 }
 
 impl Permission {
-    /// Reads the message of the API server's authorizer. Quotas and admission use the same status code with other messages.
+    /// Reads a message of the API server's authorizer, such as this one:
+    ///
+    /// ```text
+    /// pods "zoo-2" is forbidden: User "zk" cannot get resource "pods" in API group "" in the namespace "prod"
+    /// ```
+    ///
+    /// Quotas and admission use the same status code with other messages. For those, the result is None.
     fn refused_in(message: &str) -> Option<Self> {
         let (_, request) = message.split_once("\" cannot ")?;
         let (verb, rest) = request.split_once(" resource \"")?;

@@ -6,7 +6,10 @@
 //! then votes only for a candidate with the longest of those logs. This collection is the *census*.
 //!
 //! A *claim* is the epoch and the last zxid that a member may have acknowledged. A member *owes* a claim if it lacks that
-//! data, and votes only for candidates that have it.
+//! data, and votes only for candidates that have it. Such a member is a *debtor*.
+//!
+//! A member's *floor* is the last zxid that another voter has seen it log. If its log ends before that, its files have been
+//! replaced by older ones, as in a restore: the member *went back*.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -146,7 +149,8 @@ impl Census {
         self.heard.values().map(|heard| heard.report.floor).max().filter(|_| counts).unwrap_or_default()
     }
 
-    /// A voter with a leader counts only if the others could elect a second one.
+    /// The voters that are known to have data. One that follows a leader sends no report. It counts only if the voters without
+    /// a leader are a quorum, because they could then elect a second leader that lacks its data.
     fn with_data(&self, me: ServerId, quorum: &QuorumVerifier) -> impl Iterator<Item = &Heard> {
         let leaderless = self.heard.iter().filter(|(_, heard)| !heard.has_leader).map(|(voter, _)| *voter);
         let is_outvoted = quorum.is_quorum(leaderless.chain([me]));

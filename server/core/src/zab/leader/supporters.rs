@@ -61,8 +61,8 @@ impl Leader {
         Err(RoleEnd::without_quorum(format!("the voters for a quorum have {what} in {:?}", self.phase)))
     }
 
-    /// When the voters that this leader lacks must have connected. They may only be slow, so each attempt in vain doubles
-    /// the time.
+    /// When the voters that this leader lacks must have connected. That is after one tick at first. The voters may only be slow,
+    /// so the time doubles with each election after which this member has given up.
     pub(super) fn connect_deadline(ctx: &Ctx<'_>) -> Instant {
         let config = &ctx.base.config;
         let sync_ms = ctx.base.ticks_ms(config.sync_limit);
@@ -96,7 +96,8 @@ impl Leader {
                 HandlerState::Introduced | HandlerState::Informed => Agreement::EpochAndHistory,
                 _ => handler.agreement,
             }),
-            // Only a voter that completes the quorum gets a snapshot of a tentative tree.
+            // Until a quorum has confirmed this leader's tree, a snapshot of it could overwrite better data. The leader sends
+            // one only to a voter that completes the quorum, so at most one of the voters that wait for it counts.
             Phase::Synchronization => {
                 let (withheld, others): (Vec<ServerId>, Vec<ServerId>) = self
                     .introduced()
