@@ -9,7 +9,7 @@ use clap::Parser as _;
 use zk_crd::{MemberStatus, RECOVER, Reason, ZkEnsemble, ZkEnsembleStatus};
 use zk_plain::Plain;
 use zk_plan::status::text::out_of_date;
-use zk_plan::{Timestamp, Zxid};
+use zk_plan::{Timestamp, Zxid, out_of_service_command};
 
 use super::cli::{Cli, Command, MemberRequest, RecoverArgs, Scope};
 use super::cluster::Cluster;
@@ -58,7 +58,7 @@ fn warning(ensemble: &ZkEnsemble, survivor: &str) -> anyhow::Result<String> {
     if status.members.iter().any(is_silent_voter) {
         text += "Turn lost nodes off first. If they are only cut off, their members can still take writes, which are LOST too.\n";
         text += "For each node that is off, this saves a wait of 30 s:\n";
-        text += "  kubectl taint node NODE node.kubernetes.io/out-of-service=nodeshutdown:NoExecute\n";
+        let _ = writeln!(text, "  {}", out_of_service_command("NODE"));
     }
     let stored = status.backup.as_ref().and_then(|backup| zxid(backup.last_zxid.as_ref()?));
     if let Some(stored) = stored.filter(|stored| Some(*stored) > survivor.zxid.as_ref().and_then(zxid)) {

@@ -52,7 +52,7 @@ pub use crate::observation::certificates::{Certificate, CertificateFault};
 pub use crate::observation::consistency::Consistency;
 pub use crate::observation::facts::{MemberFacts, discard_command, set_aside};
 pub use crate::observation::history::{Disk, History, NO_LEADER_GRACE_SECONDS};
-pub use crate::observation::loss::Loss;
+pub use crate::observation::loss::{Loss, out_of_service_command};
 pub use crate::observation::memory_limit::{MemoryRemedy, TooSmall};
 pub use crate::observation::observed::{
     Ending, MemberServices, Node, Observed, ObservedMember, OldEnsemble, Process, Refusal, Room,

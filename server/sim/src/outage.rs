@@ -132,10 +132,7 @@ impl Outages<'_> {
 
     /// A follower loses its disk. Other voters stop after the leader has begun to send it a snapshot.
     fn snapshot_is_interrupted(&mut self) -> Result<(), Violation> {
-        let (leader, emptied) = self.leader_and_follower();
-        self.let_some_lag(leader, emptied);
-        self.world.kill(emptied, 0);
-        self.world.wipe(emptied);
+        let (leader, emptied) = self.empty_a_follower();
         self.pause(300);
         self.world.boot(emptied);
 
@@ -149,7 +146,8 @@ impl Outages<'_> {
         self.require_service_if_covered(emptied, bound, "voters have stopped during a snapshot")
     }
 
-    /// An intact follower resyncs, and other voters stop meanwhile. Its fence may be as far as the resync has come by then.
+    /// An intact follower resyncs, and other voters stop meanwhile. The operator fences a member before its resync, so in some
+    /// runs the voters stop between these two steps.
     fn resync_is_interrupted(&mut self) -> Result<(), Violation> {
         let (_, member) = self.leader_and_follower();
         let is_fenced = self.prng.chance(300);
@@ -178,10 +176,7 @@ impl Outages<'_> {
     /// The operator notes the end of the leader's log when a follower has lost its volume. Other voters stop before the
     /// follower has started again.
     fn operator_replaces_a_volume(&mut self) -> Result<(), Violation> {
-        let (leader, emptied) = self.leader_and_follower();
-        self.let_some_lag(leader, emptied);
-        self.world.kill(emptied, 0);
-        self.world.wipe(emptied);
+        let (leader, emptied) = self.empty_a_follower();
         self.pause(100);
         let facts = self.world.facts(leader).unwrap_or_default();
 
@@ -225,7 +220,17 @@ impl Outages<'_> {
         self.require(TICKS_TO_SERVE, "a member does not stay", all_serve)
     }
 
-    /// In some runs, as many followers get no more proposals as a quorum can spare. `needed` then has commits that they lack.
+    /// Kills a follower, and deletes its data. Returns the leader and that follower.
+    fn empty_a_follower(&mut self) -> (i64, i64) {
+        let (leader, emptied) = self.leader_and_follower();
+        self.let_some_lag(leader, emptied);
+        self.world.kill(emptied, 0);
+        self.world.wipe(emptied);
+        (leader, emptied)
+    }
+
+    /// In some runs, holds back the leader's proposals to as many followers as a quorum can spare. The leader then commits only
+    /// with the help of `needed`. If `needed` loses its data and later votes for one of those followers, a write is lost.
     fn let_some_lag(&mut self, leader: i64, needed: i64) {
         if !self.prng.chance(300) {
             return;
@@ -268,7 +273,7 @@ impl Outages<'_> {
             }
             _ => {
                 self.world.input(id, Input::Drain);
-                self.pass_until(TICK, |world| !world.node(id).is_up());
+                self.world.pass_until(TICK, |world| !world.node(id).is_up());
                 self.world.kill(id, 0);
             }
         }
@@ -309,7 +314,7 @@ impl Outages<'_> {
     }
 
     fn require(&mut self, ticks: u64, fault: &str, holds: impl Fn(&World) -> bool) -> Result<(), Violation> {
-        if self.pass_until(ticks * TICK, holds) {
+        if self.world.pass_until(ticks * TICK, holds) {
             return Ok(());
         }
 
@@ -325,24 +330,15 @@ impl Outages<'_> {
     fn ask(&mut self, id: i64, act: Act) -> bool {
         let (answered, done) = (self.world.answered_acts, self.world.counters.acts);
         self.world.ask(id, act);
-        self.pass_until(TICKS_TO_SERVE * TICK, |world| world.answered_acts > answered);
+        self.world.pass_until(TICKS_TO_SERVE * TICK, |world| world.answered_acts > answered);
         self.world.counters.acts > done
     }
 
-    /// Returns true as soon as `done` is.
-    fn pass_until(&mut self, time: Nanos, done: impl Fn(&World) -> bool) -> bool {
-        let end = self.world.now() + time;
-        self.world.settle_network();
-        while !done(self.world) && self.world.now() < end && self.world.oracles.violation().is_none() {
-            self.world.run_until(end.min(self.world.now() + 10 * MS), |_| false);
-        }
-        done(self.world)
-    }
-
     fn pass(&mut self, time: Nanos) {
-        self.pass_until(time, |_| false);
+        self.world.pass_until(time, |_| false);
     }
 
+    /// Lets a random time pass, so that the seeds try the events in different orders.
     fn pause(&mut self, most_ms: u64) {
         let time = self.prng.below(most_ms) * MS;
         self.pass(time);

@@ -220,6 +220,16 @@ impl World {
         }
     }
 
+    /// Lets at most `time` pass, or less after a violation. Returns true as soon as `done` is.
+    pub(crate) fn pass_until(&mut self, time: Nanos, done: impl Fn(&Self) -> bool) -> bool {
+        let end = self.now() + time;
+        self.settle_network();
+        while !done(self) && self.now() < end && self.oracles.violation().is_none() {
+            self.run_until(end.min(self.now() + 10 * MS), |_| false);
+        }
+        done(self)
+    }
+
     /// Goes on until `time`, a violation, or `done`.
     pub fn run_until(&mut self, time: Nanos, mut done: impl FnMut(&Self) -> bool) {
         while self.oracles.violation().is_none() && !done(self) {

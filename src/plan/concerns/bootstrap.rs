@@ -48,6 +48,11 @@ fn has_data(seat: &Seat<'_>) -> bool {
         || past(seat) == Some(Past::History) && seat.facts().is_some_and(|facts| facts.zxid_logged > Zxid(0))
 }
 
+/// Whether the PVC existed before the resource. It is then from an earlier ensemble or from a user, and may have data.
+fn predates_resource(ensemble: &ZkEnsemble, claim: &Volume) -> bool {
+    ensemble.metadata.creation_timestamp.as_ref().is_some_and(|created| claim.created_at < created.0)
+}
+
 /// The voters that a new ensemble begins without, as when one zone takes no pods. Their PVCs have never had a volume, so they
 /// have no data. The list is empty unless the other voters are a quorum.
 pub(crate) fn unprovisioned_voters(
@@ -56,15 +61,15 @@ pub(crate) fn unprovisioned_voters(
     observed: &Observed,
     now: Timestamp,
 ) -> Vec<MemberId> {
-    let Some(created) = &ensemble.metadata.creation_timestamp else { return Vec::new() };
-    if observed.membership.is_some() || observed.migrates(ensemble) {
+    let is_age_known = ensemble.metadata.creation_timestamp.is_some();
+    if !is_age_known || observed.membership.is_some() || observed.migrates(ensemble) {
         return Vec::new();
     }
 
     // An older PVC is from a user, and may wait for the copy of a VolumeSnapshot.
     let is_unbound = |claim: &Volume| {
         let age = now.duration_since(claim.created_at).as_secs();
-        claim.capacity == 0 && claim.created_at >= created.0 && age >= BINDING_SECONDS
+        claim.capacity == 0 && !predates_resource(ensemble, claim) && age >= BINDING_SECONDS
     };
     let unprovisioned = view.ids(|seat| {
         let has_claim = observed.volumes.contains_key(&seat.id);
@@ -122,8 +127,8 @@ impl Bootstrap<'_> {
             return format!("{seat} has yet to answer, and its volume may have data: make its pod start");
         }
 
-        let created = self.ensemble.metadata.creation_timestamp.as_ref().map(|time| time.0);
-        let has_older_claim = self.observed.volumes_of(seat.id).any(|claim| Some(claim.created_at) < created);
+        let has_older_claim =
+            self.observed.volumes_of(seat.id).any(|claim| predates_resource(self.ensemble, claim));
         if has_older_claim && is_stuck {
             return format!(
                 "{seat} has yet to answer, and its PVC is older than this resource, so it may get a volume with data: let the PVC \
@@ -161,9 +166,8 @@ impl Bootstrap<'_> {
 
     /// The ensemble waits for an observer only if its volume is from an earlier ensemble.
     fn may_have_data(&self, seat: &Seat<'_>) -> bool {
-        let created = self.ensemble.metadata.creation_timestamp.as_ref();
         let volume = self.observed.volumes.get(&seat.id).filter(|_| self.observed.first_members.is_none());
-        seat.voter || volume.zip(created).is_some_and(|(volume, created)| volume.created_at < created.0)
+        seat.voter || volume.is_some_and(|volume| predates_resource(self.ensemble, volume))
     }
 
     /// Records that the ensemble has begun, if a quorum has a history or a user chose the member whose data to keep.
@@ -220,8 +224,10 @@ impl Bootstrap<'_> {
         told.version == Zxid(0) && told.voters != self.view.membership.voters
     }
 
-    /// Gives votes to the recorded members. In a restore, only as many get one that they are a quorum with the restored
-    /// voter and never without it.
+    /// Lets the recorded members vote with an empty history.
+    ///
+    /// In a restore of three voters, A gets the data and only B gets such a vote. A and B then elect A. If C could vote too, B
+    /// and C could elect an empty leader. So just enough members get a vote to be a quorum with the restored voter.
     fn initialize(&self, without: Vec<MemberId>) -> Next {
         let (restores, members) = (self.ensemble.spec.restores(), &self.view.membership);
         let holders: Vec<MemberId> =

@@ -123,12 +123,12 @@ fn may_reach_old_quorum(scene: &Scene<'_>, voters: &[&Seat<'_>]) -> bool {
         since.is_none_or(|since| scene.now.duration_since(since).as_secs() <= DNS_SECONDS)
     };
     let may_run = |seat: &&Seat<'_>| {
-        let lost = scene.ensemble.status.iter().flat_map(|status| &status.lost_pods);
-        let mut own = lost.filter(|pod| pod.member == seat.id.0).peekable();
-        match own.peek() {
-            Some(_) => own.any(|pod| !scene.observed.nodes_off.contains(&pod.node)),
-            None => !vote_bound::has_outlived_earlier_pods(scene, seat),
+        let mut lost = scene.ensemble.status.iter().flat_map(|status| &status.lost_pods);
+        if lost.any(|pod| pod.member == seat.id.0) {
+            return vote_bound::may_run_twice(scene, seat);
         }
+        // The operator may have missed the loss of a node.
+        !vote_bound::has_outlived_earlier_pods(scene, seat)
     };
     let moved = || voters.iter().filter(has_moved).filter(|seat| may_run(seat));
     moved().count() >= scene.view.membership.quorum() && moved().any(is_new)

@@ -102,7 +102,7 @@ fn leaders_log_end(scene: &Scene<'_>, seat: &Seat<'_>) -> Option<VoteBound> {
 }
 
 /// Whether an earlier pod of the member is on a node that does not answer. That pod may still acknowledge transactions.
-fn may_run_twice(scene: &Scene<'_>, seat: &Seat<'_>) -> bool {
+pub(super) fn may_run_twice(scene: &Scene<'_>, seat: &Seat<'_>) -> bool {
     let mut lost_pods = scene.ensemble.status.iter().flat_map(|status| &status.lost_pods);
     lost_pods.any(|pod| pod.member == seat.id.0 && !scene.observed.nodes_off.contains(&pod.node))
 }

@@ -23,7 +23,8 @@ pub enum Loss<'a> {
 
 /// The command that declares `nodes` to be off. Kubernetes then deletes their pods, and detaches their volumes at once. After
 /// `kubectl delete node`, it would keep the volumes attached for six more minutes.
-pub(crate) fn out_of_service_command(nodes: &str) -> String {
+#[must_use]
+pub fn out_of_service_command(nodes: &str) -> String {
     format!("kubectl taint node {nodes} node.kubernetes.io/out-of-service=nodeshutdown:NoExecute")
 }
 

@@ -99,7 +99,7 @@ impl Admin<'_> {
         // A later resync deletes what the server takes for spare.
         for id in all.iter().chain(&all).filter(|_| plan.resyncs) {
             self.world.ask(*id, Act::Resync { reason: "routine".into() });
-            self.pass(500 * MS, |_| false);
+            self.world.pass_until(500 * MS, |_| false);
             self.follow_advice(&all)?;
         }
         story.judge_copies(self.world)
@@ -107,7 +107,7 @@ impl Admin<'_> {
 
     fn resume_oracles(&mut self) {
         let is_idle = |facts: Facts| facts.zxid_appended == facts.zxid_logged;
-        self.pass(PATIENCE, |world| {
+        self.world.pass_until(PATIENCE, |world| {
             world.settled().is_ok() && world.up().into_iter().filter_map(|id| world.facts(id)).all(is_idle)
         });
 
@@ -125,18 +125,8 @@ impl Admin<'_> {
         change.apply(&self.world.node(id).disk, backup, &mut self.prng);
     }
 
-    /// Returns true as soon as `done` is.
-    fn pass(&mut self, time: Nanos, done: impl Fn(&World) -> bool) -> bool {
-        let end = self.world.now() + time;
-        self.world.settle_network();
-        while !done(self.world) && self.world.now() < end && self.world.oracles.violation().is_none() {
-            self.world.run_until(end.min(self.world.now() + 10 * MS), |_| false);
-        }
-        done(self.world)
-    }
-
     fn settle(&mut self) -> Step {
-        self.pass(PATIENCE, |world| world.settled().is_ok());
+        self.world.pass_until(PATIENCE, |world| world.settled().is_ok());
         self.world.settled().map_err(|why| Violation::new("HealthyMembersServe", why))
     }
 
@@ -145,7 +135,7 @@ impl Admin<'_> {
         let client = self.world.add_client();
         self.world.clients[client].scripted = true;
         self.world.client_connects(client, self.world.leaders().first().copied());
-        self.pass(TEN_TICKS, |world| world.clients[client].link == Link::Up);
+        self.world.pass_until(TEN_TICKS, |world| world.clients[client].link == Link::Up);
         client
     }
 
@@ -154,7 +144,7 @@ impl Admin<'_> {
         let client = self.connect();
         self.world.client_requests(client, reconfig(Some(server_line(voter, false)), None, None));
         let delay = self.prng.below(40) * MS;
-        self.pass(delay, |_| false);
+        self.world.pass_until(delay, |_| false);
     }
 
     /// Leaves a write in the log of the leader that no other member gets.
@@ -162,7 +152,7 @@ impl Admin<'_> {
         let (client, leader, all) = (self.connect(), self.world.leaders()[0], self.world.up());
         all.iter().filter(|id| **id != leader).for_each(|id| self.world.net.block(leader, *id));
         self.world.client_requests(client, create("/never-committed", 0));
-        self.pass(50 * MS, |_| false);
+        self.world.pass_until(50 * MS, |_| false);
         let backup = Backup::of_volume(&self.world.node(leader).disk);
         self.stop(&[leader], Stop::Kill);
         self.world.net.heal(self.world.now());
@@ -175,7 +165,7 @@ impl Admin<'_> {
         self.settle()?;
         let client = self.connect();
         for _ in 0..self.prng.between(1, 4) {
-            if self.pass(TEN_TICKS, |world| world.clients[client].link == Link::Up) {
+            if self.world.pass_until(TEN_TICKS, |world| world.clients[client].link == Link::Up) {
                 self.writes += 1;
                 let (path, number) =
                     (format!("/write-{}-", self.writes), self.world.history.operations().len());
@@ -183,7 +173,7 @@ impl Admin<'_> {
                 let succeeded = |world: &World| {
                     matches!(world.history.operations()[number].outcome, Answer::Answered { err: 0, .. })
                 };
-                if self.pass(TEN_TICKS, succeeded) {
+                if self.world.pass_until(TEN_TICKS, succeeded) {
                     self.acked.insert(path);
                 }
             }
@@ -205,7 +195,7 @@ impl Admin<'_> {
 
     /// The members store what they know of each other, and the kernel writes it back.
     fn rest(&mut self) {
-        self.pass(4 * self.world.options.tick_ms * MS, |_| false);
+        self.world.pass_until(4 * self.world.options.tick_ms * MS, |_| false);
         for node in &self.world.nodes {
             zk_store::sync_promises(&node.disk, &store_config(&self.world.options))
                 .expect("no fault is planned");
@@ -221,7 +211,7 @@ impl Admin<'_> {
                 Stop::PowerCut => self.world.power_cut(*id, 0, Tear::Sectors(512)),
             }
         }
-        self.pass(PATIENCE, |world| ids.iter().all(|id| !world.node(*id).is_up()));
+        self.world.pass_until(PATIENCE, |world| ids.iter().all(|id| !world.node(*id).is_up()));
     }
 
     /// Lists the files once, as rsync and `cp` do. If a purge takes one meanwhile, the tool fails, and the administrator repeats it.
@@ -259,20 +249,20 @@ impl Admin<'_> {
             }
             let (is_early, end) = (outcome.leader.is_none(), self.world.now() + pause);
             outcome.early.extend(is_early.then_some((*id, self.world.now())));
-            if self.pass(*pause, has_leader) && is_early {
+            if self.world.pass_until(*pause, has_leader) && is_early {
                 outcome.note_leader(self.world, &self.acked);
             }
-            self.pass(end.saturating_sub(self.world.now()), |_| false);
+            self.world.pass_until(end.saturating_sub(self.world.now()), |_| false);
         }
         if let Some((id, change, during)) = plan.second_strike {
             let delay = during.map_or(self.prng.below(400) * MS, |_| PATIENCE);
-            self.pass(delay, |world| !world.node(id).is_up());
+            self.world.pass_until(delay, |world| !world.node(id).is_up());
             self.world.node(id).disk.clear_plan();
             self.stop(&[id], Stop::PowerCut);
             self.change(id, change, backup);
             self.world.boot(id);
         }
-        if outcome.leader.is_none() && self.pass(PATIENCE, has_leader) {
+        if outcome.leader.is_none() && self.world.pass_until(PATIENCE, has_leader) {
             outcome.note_leader(self.world, &self.acked);
         }
         self.follow_advice(&plan.starts.iter().map(|(id, _)| *id).collect::<Vec<_>>())?;
@@ -282,7 +272,10 @@ impl Admin<'_> {
     /// Promise 3: runs the commands that `members` name, until they all serve. Each member gets each message's command once.
     fn follow_advice(&mut self, members: &[i64]) -> Step {
         let mut followed = BTreeSet::new();
-        while !self.pass(PATIENCE, |world| world.up().len() == members.len() && world.settled().is_ok()) {
+        while !self
+            .world
+            .pass_until(PATIENCE, |world| world.up().len() == members.len() && world.settled().is_ok())
+        {
             let mut said: Vec<_> =
                 members.iter().filter_map(|id| Some((*id, self.message_of(*id)?))).collect();
             said.sort_by_key(|(id, text)| {
@@ -329,7 +322,7 @@ impl Admin<'_> {
         if is_up && text.contains("`zk-server resync`") {
             let done = self.world.counters.acts;
             self.world.ask(id, Act::Resync { reason: "as the message says".into() });
-            if self.pass(TEN_TICKS, |world| world.counters.acts > done) {
+            if self.world.pass_until(TEN_TICKS, |world| world.counters.acts > done) {
                 return;
             }
         }
