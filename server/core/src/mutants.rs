@@ -226,6 +226,7 @@ pub const ALL: &[(&str, &str)] = &[
     ("silent_voter_claims_nothing", "a member that does not know its claim takes a Java server for empty"),
     ("joins_before_it_reads_back", "a learner serves before it has applied the history that it has evicted"),
     ("leaving_voter_never_covers", "a member never resyncs for a candidate that a logged proposal removes"),
+    ("lineage_after_snapshot", "the epochs before a snapshot are recorded only with the next heartbeat"),
     ("expiry_lost", "an expired session's ephemerals survive on followers (ZOOKEEPER-5010, 4837)"),
 ];
 

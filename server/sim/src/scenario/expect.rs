@@ -81,6 +81,16 @@ impl Player {
         if found == expected { Ok(()) } else { Err(format!("the log of {id} ends at {found}")) }
     }
 
+    /// `expect-epoch-end N E/C`: the member's file `lineage` says that the epoch ended with this transaction.
+    pub(super) fn expect_epoch_end(&self, id: i64, expected: &str) -> Step {
+        let ends: Vec<String> = self.world.recorded_epoch_ends(id).into_iter().map(short).collect();
+        if ends.iter().any(|end| end == expected) {
+            Ok(())
+        } else {
+            Err(format!("{id} has the ends {ends:?}"))
+        }
+    }
+
     /// `expect-sync N DIFF|TRUNC|SNAP`: how its last synchronization was begun.
     pub(super) fn expect_sync(&self, id: i64, expected: &str) -> Step {
         let found = self.synced_by.get(&id.to_string()).map_or("nothing", String::as_str);

@@ -5,11 +5,17 @@ use zk_jute::{Epoch, Zxid};
 
 use crate::net::{Carried, Delivery};
 use crate::oracle::epochs;
-use crate::storage::{ACCEPTED_EPOCH, CURRENT_EPOCH};
+use crate::storage::{ACCEPTED_EPOCH, CURRENT_EPOCH, store_config};
 use crate::wire;
 use crate::world::World;
 
 impl World {
+    /// The last transaction of each epoch in the member's file `lineage`.
+    pub(super) fn recorded_epoch_ends(&self, id: i64) -> Vec<Zxid> {
+        let lineage = zk_store::read_lineage(&self.node(id).disk, &store_config(&self.options));
+        lineage.epochs.rows().iter().map(|row| row.zxid).collect()
+    }
+
     /// Delivers one held message from `from` to `to`, and returns its kind.
     pub(super) fn let_one_through(&mut self, from: i64, to: i64) -> Option<String> {
         let now = self.agenda.now();
@@ -45,8 +51,7 @@ impl World {
     /// True if a file has `text`, and the member lists it as a possible only copy.
     pub(crate) fn has_kept(&self, id: i64, text: &str) -> bool {
         let disk = &self.node(id).disk;
-        let aside =
-            zk_store::list_aside(disk, &crate::storage::store_config(&self.options)).unwrap_or_default();
+        let aside = zk_store::list_aside(disk, &store_config(&self.options)).unwrap_or_default();
         let is_listed = |file: &String| {
             aside
                 .iter()

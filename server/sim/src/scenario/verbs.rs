@@ -19,7 +19,7 @@
 //! - assertions: `expect-leader N`, `expect-no-leader`, `expect-role N ROLE [serving]`, `expect-halt N REASON`,
 //!   `expect-tree N has|lacks PATH`, `expect-equal N..`, `expect-epochs N accepted=A current=C`, `expect-logged N E/C`,
 //!   `expect-sync N DIFF|TRUNC|SNAP`, `expect-outcome S ok|open|lost|failed`, `expect-members N ID..`,
-//!   `expect-connections N COUNT`, `expect-kept N TEXT`, `expect-never LINE` (nothing that begins so was said)
+//!   `expect-connections N COUNT`, `expect-epoch-end N E/C`, `expect-kept N TEXT`, `expect-never LINE` (nothing that begins so was said)
 //! - transcript: `state`, `trace on|off` (packets and commits too)
 
 use std::sync::Arc;
@@ -214,6 +214,7 @@ impl Player {
                 self.expect_epochs(id(member)?, accepted, number(current.strip_prefix("current="))?)
             }
             ("logged", [member, zxid]) => self.expect_logged(id(member)?, zxid),
+            ("epoch-end", [member, zxid]) => self.expect_epoch_end(id(member)?, zxid),
             ("sync", [member, mode]) => self.expect_sync(id(member)?, mode),
             ("kept", [member, text]) => self.expect_kept(id(member)?, text),
             ("never", text) => self.expect_never(&text.join(" ")),

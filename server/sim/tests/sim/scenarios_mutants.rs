@@ -145,6 +145,7 @@ const PAIRS: &[(&str, &str, &str)] = &[
     ("echo_counts_as_exact", "log_and_record_are_damaged_together", "Durability"),
     ("long_request_outlives_its_link", "long_request_ends_with_its_link", "OnceOnly"),
     ("slow_quorum_is_dropped", "slow_quorum_keeps_its_leader", "3 link fault"),
+    ("lineage_after_snapshot", "snapshot_leaves_the_ends_of_earlier_epochs", "expect-epoch-end"),
     ("expiry_lost", "zk4837_expiry_in_a_partition", "TreeEquality"),
     ("expiry_lost", "zk5010_stale_ephemeral_after_diff", "TreeEquality"),
     ("expiry_lost", "zk4306_session_with_more_ephemerals_than_a_txn_holds", "TreeEquality"),

@@ -93,7 +93,9 @@ impl Ctx<'_> {
     }
 
     pub(crate) fn record_lineage(&mut self) {
-        let epochs = self.base.journal.epochs().at(self.base.known_committed());
+        // A snapshot may have commits that the own log does not have yet.
+        let committed = self.base.known_committed().max(self.base.journal.committed());
+        let epochs = self.base.journal.epochs().at(committed);
         if let Some(lineage) = self.base.remembered.take_due(epochs, self.now.mono, self.base.config.tick_ms)
         {
             self.base.io.submit(PersistOp::Mark(Mark::Lineage(lineage)), self.out);

@@ -375,7 +375,12 @@ impl Ctx<'_> {
         self.base.io.submit(PersistOp::RollLog, self.out);
         let zxid = image.last_processed();
         self.observe(Observation::SnapshotStarted { zxid });
+
+        // A load replays nothing from before the snapshot, so `lineage` must have those epochs by then.
         self.base.remembered.note_snapshot(&image);
+        if !mutant!("lineage_after_snapshot") {
+            self.record_lineage();
+        }
         self.out.emit(Effect::Snapshot { image });
         Some(zxid)
     }
