@@ -109,7 +109,10 @@ impl<S: Store, C: Clock> Archive<S, C> {
         }
         let unchanged =
             before.backups.iter().rev().skip(1).filter(|old| depth == Depth::Newest && !old.is_deleted());
-        let unchanged: BTreeSet<Name> = unchanged.map(|backup| backup.name).collect();
+        let mut unchanged: BTreeSet<Name> = unchanged.map(|backup| backup.name).collect();
+        if depth == Depth::Newest {
+            unchanged.extend(self.leftover_folders(&before, &index));
+        }
         // Folders that appeared since the listing began are read too, so that none is forgotten by mistake.
         let mut wanted: BTreeSet<Name> = self.known.lock().folders.keys().copied().collect();
         wanted.extend(&listed);
@@ -123,6 +126,18 @@ impl<S: Store, C: Clock> Archive<S, C> {
         }
         (known.index, known.restores) = (index, restores);
         Ok(Catalog::new(&known.folders, &known.index))
+    }
+
+    /// The empty folders from before the newest backup. On Azure with a hierarchical namespace, each deleted backup leaves one.
+    /// If an agent completes a backup in one after all, it gets an entry in `index`.
+    fn leftover_folders(&self, catalog: &Catalog, index: &BTreeMap<Name, Rank>) -> Vec<Name> {
+        let Some(head) = catalog.head() else { return Vec::new() };
+        let known = self.known.lock();
+        let earlier = known.folders.range(..head.name);
+        earlier
+            .filter(|(name, folder)| is_empty(folder) && !index.contains_key(name))
+            .map(|(name, _)| *name)
+            .collect()
     }
 
     /// Reads one folder again.
@@ -338,14 +353,16 @@ impl<S: Store, C: Clock> Archive<S, C> {
 impl Known {
     /// A check of this agent stays unless the store has a later one.
     fn put(&mut self, name: Name, mut folder: Folder, listed: bool) {
-        let empty = folder.extent().objects + folder.marks.len() == 0
-            && matches!(folder.description, Description::Absent);
         let before = self.folders.remove(&name).unwrap_or_default();
         if folder.check.is_none() || folder.check_numbers.last() <= before.check_numbers.last() {
             folder.check.clone_from(&before.check);
         }
-        if listed || !empty {
+        if listed || !is_empty(&folder) {
             self.folders.insert(name, Arc::new(folder));
         }
     }
+}
+
+fn is_empty(folder: &Folder) -> bool {
+    folder.extent().objects + folder.marks.len() == 0 && matches!(folder.description, Description::Absent)
 }

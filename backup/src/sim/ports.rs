@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::future::poll_fn;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering};
 use std::task::Poll;
 use std::time::Duration;
 
@@ -26,11 +26,19 @@ pub(super) struct Port {
     pub(super) offset: AtomicI64,
     /// Folders that had no manifest when this agent listed them.
     drafts: Mutex<BTreeSet<String>>,
+    /// How often it has listed a folder.
+    pub(super) listings: AtomicUsize,
 }
 
 impl Port {
     pub(super) fn new(world: &Arc<Mutex<World>>, agent: Option<usize>) -> Arc<Self> {
-        Arc::new(Self { world: world.clone(), agent, offset: AtomicI64::new(0), drafts: Mutex::default() })
+        Arc::new(Self {
+            world: world.clone(),
+            agent,
+            offset: AtomicI64::new(0),
+            drafts: Mutex::default(),
+            listings: AtomicUsize::new(0),
+        })
     }
 
     /// A request may fail before its effect, or after it.
@@ -100,6 +108,7 @@ impl Clock for Port {
 
 impl Store for Port {
     async fn list(&self, folder: &str) -> Result<Entries, Fault> {
+        self.listings.fetch_add(1, Ordering::Relaxed);
         self.request(true, |world| {
             let prefix = format!("{folder}/");
             let below = world

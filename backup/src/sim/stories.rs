@@ -11,6 +11,7 @@ use super::oracle::at_once;
 use super::ports::Port;
 use super::run::{PACE, Run};
 use super::world::World;
+use crate::archive::Depth;
 use crate::format::Name;
 use crate::{Archive, Retention, Schedule, Status, Target, Time, drill};
 
@@ -299,4 +300,27 @@ fn a_restore_warns_if_nothing_proves_the_end_of_an_epoch() {
         let named = restored.warning.map(|warning| warning.contains(&format!("after {before}")));
         assert_eq!(named, (!digests).then_some(true));
     }
+}
+
+/// Fault: on Azure with a hierarchical namespace, each expired backup cost a request at every copy.
+#[test]
+fn the_empty_folders_of_deleted_backups_are_read_only_in_a_full_survey() {
+    let mut run = Run::story(None);
+    run.work(3);
+    let port = Port::new(&run.world, None);
+    let archive = Archive::new(port.clone(), port.clone(), "zoo", "uid");
+    let listings = |depth| {
+        at_once(archive.survey(depth)).expect("a survey");
+        port.listings.swap(0, Ordering::Relaxed)
+    };
+    let (full, quick) = (listings(Depth::All), listings(Depth::Newest));
+
+    let oldest = archive.catalog().backups[0].name;
+    for days in 1..=300 {
+        let name = Name { time: Time(oldest.time.0 - days * DAY_MS), ..oldest };
+        run.world.lock().folders.entry(format!("zoo/uid/{name}")).or_default();
+    }
+
+    assert_eq!(listings(Depth::All), full + 300);
+    assert_eq!(listings(Depth::Newest), quick);
 }
