@@ -155,7 +155,8 @@ def test_a_volume_that_a_node_can_use_is_not_lost_whatever_its_claim_says(operat
         assert " replace zoo " not in namespace.zk("status", "zoo")
 
 
-def test_an_operator_with_only_a_role_says_that_it_cannot_tell_whether_a_volume_is_lost(crd, namespace):
+def test_an_operator_with_only_a_role_advises_no_replacement_in_a_drain(crd, namespace):
+    """Fault: it may not read the volume, so it took each drain for a possible loss of that volume."""
     release = Release(namespace, f"watchNamespaces={{{namespace.name}}}")
     release.put(CHART)
     try:
@@ -163,6 +164,6 @@ def test_an_operator_with_only_a_role_says_that_it_cannot_tell_whether_a_volume_
         wait_owners(namespace, ("ZkEnsemble",))
         with without_a_node(zoo, "zoo-0"):
             status = namespace.zk("status", "zoo")
-            assert "cannot tell whether its volume is lost" in status and " replace zoo zoo-0`" in status, status
+            assert "kubectl uncordon" in status and " replace zoo " not in status, status
     finally:
         release.remove()

@@ -123,6 +123,11 @@ pub(super) fn waits_for_volume(pod: &Pod) -> bool {
     unplaced(pod).is_some_and(|message| WORDS.iter().any(|words| message.contains(words)))
 }
 
+/// Whether the scheduler has passed over a node because it is cordoned, as in a drain.
+pub(super) fn waits_beside_cordon(pod: &Pod) -> bool {
+    unplaced(pod).is_some_and(|message| message.contains("were unschedulable"))
+}
+
 /// Why no Service sends clients to the pod. None if one does. A container that cannot run is named before containers
 /// that wait for it.
 fn unready(pod: &Pod) -> Option<String> {

@@ -12,7 +12,7 @@ use zk_plan::{MemberId, Observed, Process, placement};
 
 use super::claims::claims_of;
 use super::nodes::says;
-use super::pods::{unplaced, waits_for_volume};
+use super::pods::{unplaced, waits_beside_cordon, waits_for_volume};
 use super::seen::Seen;
 use super::{Cluster, api_message};
 
@@ -77,12 +77,7 @@ impl Cluster {
                     // The volume may be local, so the member may not start again.
                     seen.observed.volume_limits.tied.extend(is_repelled.then_some(*id));
                     if waits_for_volume(pod) {
-                        let (zk, name, why) = (ensemble.plugin(), ensemble.name(), api_message(&error));
-                        let doubt = format!(
-                            "the operator cannot tell whether its volume is lost ({why}): if it is, run `{zk} replace {name} {}`",
-                            pod.name_any()
-                        );
-                        explain(&mut seen.observed, *id, &doubt);
+                        explain(&mut seen.observed, *id, &unread_volume_advice(ensemble, pod, &error));
                     }
                 }
             }
@@ -115,6 +110,20 @@ impl Cluster {
         }
         Ok(Reach::of(&affinities, nodes.as_deref().unwrap_or_default(), template))
     }
+}
+
+/// What a user can do for a pod that waits for a volume which the operator cannot read.
+fn unread_volume_advice(ensemble: &ZkEnsemble, pod: &Pod, error: &kube::Error) -> String {
+    // A drain is far more common than a lost volume, and `replace` would delete intact data.
+    if waits_beside_cordon(pod) {
+        return "its volume may be on a cordoned node: run `kubectl uncordon` for that node after its maintenance".to_owned();
+    }
+
+    let (zk, name, why) = (ensemble.plugin(), ensemble.name(), api_message(error));
+    format!(
+        "the operator cannot tell whether its volume is lost ({why}): if it is, run `{zk} replace {name} {}`",
+        pod.name_any()
+    )
 }
 
 fn is_lost(observed: &Observed, id: MemberId) -> bool {
