@@ -37,8 +37,8 @@ demo: programs ## restarts a throw-away ensemble and damages a disk beside a wri
 endif
 
 programs: setup-build
-	@[ -x $(TARGET)/debug/zk-operator ] || echo "building zk-server, zk-operator and zk-cli: about 3 minutes on two cores, once"
-	@$(CARGO) build --locked -p zk-server -p zk-operator -p zk-cli --bin zk-server --bin zk-operator --bin zk-cli
+	@[ -x $(TARGET)/debug/zk-operator ] || echo "building the programs, once: 3 to 8 minutes on two cores"
+	@$(CARGO) build --locked -p zk-server -p zk-operator -p zk-cli --bin zk-server --bin zk-operator --bin kubectl-zk --bin zk-cli
 
 check: ## the quick gate: format, lints, unit tests, the planner, a short run of the simulator
 	@$(SETUP) check
@@ -64,7 +64,7 @@ acceptance: build ## suites of other projects against both servers; ACCEPTANCE="
 	@$(SETUP) acceptance
 	@ZK_SERVER_BIN=$(TARGET)/release/zk-server python3 tests/acceptance/run.py $(ACCEPTANCE)
 
-deploy: ## the operator and an ensemble in kubectl's cluster: one of kind, or any with REGISTRY=HOST/PATH
+deploy: ## the operator and an ensemble in kubectl's cluster: one of kind (RELEASE=1 optimises), or any with REGISTRY=HOST/PATH
 ifdef IMAGES_IN_CONTAINER
 	@packaging/container.sh check
 	@command -v python3 >/dev/null || { echo "error: install Python 3.11 or later, and run this again" >&2; exit 1; }

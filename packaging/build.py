@@ -11,7 +11,7 @@ import sysroot
 from archives import write
 from images import RECIPES
 from oci import Packed
-from project import REPO, VERSION, Architecture, Failure, is_set, run, say
+from project import REPO, VERSION, Architecture, Failure, is_set, run, run_showing_progress, say
 from registry import Registry
 
 
@@ -56,3 +56,22 @@ def build(architectures: Iterable[Architecture]) -> Build:
     say("writing the images")
     images = {name: [recipe(folders[root.architecture], root).packed() for root in roots] for name, recipe in RECIPES.items()}
     return Build(tag_of((image for packed in images.values() for image in packed), released and is_release()), folders, images)
+
+
+def build_unoptimised() -> Build:
+    """Images for a trial on this machine. They are not compressed, and have the packages that were last fetched."""
+    native = Architecture.native()
+    root, folder = sysroot.cached(native), programs.build_unoptimised()
+    say("writing the images")
+    images = {name: recipe(folder, root).packed(compress=False) for name, recipe in RECIPES.items()}
+    return Build(tag_of(images.values(), released=False), {native: folder}, {name: [image] for name, image in images.items()})
+
+
+def build_for_cluster(architectures: set[Architecture], optimised: bool) -> Build:
+    """Only the optimised build can compile for another architecture. It installs the compilers that it needs."""
+    if not optimised and architectures == {Architecture.native()}:
+        return build_unoptimised()
+
+    say("The first optimised build takes about half an hour on two cores")
+    run_showing_progress(REPO / "tests/harness/setup.sh", "image", *sorted(architectures))
+    return build(architectures)

@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
 # Does the work of a make target in the container of the Dockerfile. macOS runs this with bash 3.2.
 #
-#   container.sh check                               fails unless an engine answers
+#   container.sh check                                       fails unless an engine answers
 #   container.sh quickstart | demo
-#   container.sh archives REGISTRY ARCHITECTURE...   writes a tar archive of the images to the standard output
+#   container.sh archives REGISTRY RELEASE ARCHITECTURE...   writes a tar archive of the images to the standard output; RELEASE is 1 or 0
 #
 # CONTAINER_ENGINE names another engine than docker or podman, and BASE_IMAGE a mirror of the image of Rust.
 set -euo pipefail
@@ -31,11 +31,10 @@ quickstart)
   ;;
 demo) command=(make demo) ;;
 archives)
-  options+=("--env=REGISTRY=$2" "--env=ARCHITECTURES=${*:3}")
-  # shellcheck disable=SC2016 # the shell in the container expands it
-  command=(sh -c 'tests/harness/setup.sh image $ARCHITECTURES >&2 && exec packaging/release.py archives')
+  options+=("--env=REGISTRY=$2" "--env=RELEASE=$3" "--env=ARCHITECTURES=${*:4}")
+  command=(packaging/release.py archives)
   ;;
-*) die "usage: container.sh check | quickstart | demo | archives REGISTRY ARCHITECTURE..." ;;
+*) die "usage: container.sh check | quickstart | demo | archives REGISTRY RELEASE ARCHITECTURE..." ;;
 esac
 
 "$engine" build --target=tools --tag=zkensemble-tools ${BASE_IMAGE:+"--build-arg=BASE=$BASE_IMAGE"} "$repo" >&2

@@ -1,5 +1,6 @@
 """From this checkout to a ready ensemble in the current cluster of kubectl."""
 
+import json
 import shutil
 import subprocess
 import tarfile
@@ -8,12 +9,13 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import chart
-from build import build
+from build import build_for_cluster
 from images import RECIPES
-from project import HERE, REGISTRY, REPO, Architecture, Failure, is_set, run, say
+from project import HERE, REGISTRY, REPO, Architecture, Failure, is_set, run, say, tool
 from registry import Registry
 
 ENSEMBLE = "zkensemble/zoo"
+EXAMPLE = "examples/minimal.yaml"
 
 
 @dataclass(frozen=True)
@@ -33,6 +35,16 @@ class Cluster:
     def kubectl(self, *arguments: str | Path) -> str:
         return run("kubectl", f"--context={self.context}", *arguments)
 
+    def has_had_operator(self) -> bool:
+        """Whether Helm has ever installed the chart here. An attempt that has failed does not count."""
+        command = [tool("helm"), "history", chart.NAME, f"--namespace={chart.NAME}", f"--kube-context={self.context}", "--output=json"]
+        done = subprocess.run(command, capture_output=True, text=True)
+        if done.returncode == 0:
+            return any(revision["status"] in ("deployed", "superseded") for revision in json.loads(done.stdout))
+        if "release: not found" in done.stderr:
+            return False
+        raise Failure(f"Helm cannot read its releases in {self.context}: {done.stderr.strip()}")
+
     def architectures(self) -> set[Architecture]:
         names = self.kubectl("get", "nodes", "--output=jsonpath={.items[*].status.nodeInfo.architecture}").split()
         # A cluster that starts its nodes on demand may have none yet.
@@ -48,22 +60,74 @@ def checked_cluster(registry: Registry | None) -> tuple[Cluster, set[Architectur
     return cluster, architectures
 
 
-def on_this_machine(architectures: set[Architecture], named: Registry, folder: Path) -> tuple[str, dict[str, list[Path]]]:
-    """The tag, and the archives of each image."""
-    built = build(architectures)
-    return built.tag, built.archives(named, folder)
+@dataclass(frozen=True)
+class Images:
+    tag: str
+    # The archives of each image, one for each architecture.
+    archives: dict[str, list[Path]]
 
 
-def in_container(architectures: set[Architecture], named: Registry, folder: Path) -> tuple[str, dict[str, list[Path]]]:
+def on_this_machine(architectures: set[Architecture], optimised: bool, named: Registry, folder: Path) -> Images:
+    built = build_for_cluster(architectures, optimised)
+    return Images(built.tag, built.archives(named, folder))
+
+
+def in_container(architectures: set[Architecture], optimised: bool, named: Registry, folder: Path) -> Images:
     """The container only builds. It gets no login for the cluster or the registry."""
+    command = [str(HERE / "container.sh"), "archives", named.name(""), str(int(optimised)), *sorted(architectures)]
     with open(folder / "output", "wb") as output:
-        if subprocess.run([HERE / "container.sh", "archives", named.name(""), *sorted(architectures)], stdout=output).returncode != 0:
+        if subprocess.run(command, stdout=output).returncode != 0:
             raise Failure("the build in the container has failed")
+
     with tarfile.open(folder / "output") as tar:
         for entry in tar:
             if content := tar.extractfile(entry):
                 (folder / Path(entry.name).name).write_bytes(content.read())
-    return (folder / "tag").read_text(), {name: sorted(folder.glob(f"{name}-*.tar")) for name in RECIPES}
+    return Images((folder / "tag").read_text(), {name: sorted(folder.glob(f"{name}-*.tar")) for name in RECIPES})
+
+
+def distribute(images: Images, cluster: Cluster, registry: Registry | None) -> None:
+    for name, archives in images.archives.items():
+        if registry:
+            registry.push_image(name, images.tag, archives)
+        else:
+            run("kind", "load", "image-archive", f"--name={cluster.context.removeprefix('kind-')}", *archives)
+
+
+def install_operator(cluster: Cluster, archive: Path, named: Registry, values: Path | None) -> None:
+    options = ["--install", "--create-namespace", f"--namespace={chart.NAME}", f"--kube-context={cluster.context}", "--reset-then-reuse-values", "--wait"]
+    # Kept values must not replace the images that were just built.
+    options += ["--set=imageRegistry=,image.digest="]
+    for value, name in (("image", "zk-operator"), ("serverImage", "zk-server")):
+        options += [f"--set={value}.registry={named.host},{value}.repository={named.folder}{name},{value}.tag="]
+    if values:
+        options.append(f"--values={values}")
+
+    say("installing the operator")
+    run("helm", "upgrade", chart.NAME, archive, *options)
+
+
+def show_ensembles(cluster: Cluster, is_first_installation: bool) -> None:
+    """Creates `zoo` in a cluster that is new to the operator, and waits for `zoo` if it exists."""
+    # Ensembles outlive `helm uninstall`, so a first installation can find some.
+    ensembles = cluster.kubectl("get", "zkensembles", "--all-namespaces", "--ignore-not-found")
+    if ensembles:
+        say("If the images are new, the operator now restarts the members. `kubectl zk status` shows the progress")
+    elif is_first_installation:
+        cluster.kubectl("apply", "-f", REPO / EXAMPLE)
+    else:
+        say(f"The cluster has no ensemble. To create one, run: kubectl apply -f {EXAMPLE}")
+
+    if not cluster.kubectl("get", ENSEMBLE, "--ignore-not-found"):
+        print(ensembles, end="")
+        return
+
+    say(f"waiting for {ENSEMBLE}")
+    try:
+        cluster.kubectl("wait", "--for=condition=Ready", "--timeout=5m", ENSEMBLE)
+    except Failure:
+        raise Failure(f"{ENSEMBLE} is not ready: `kubectl describe {ENSEMBLE}` gives the cause") from None
+    print(cluster.kubectl("get", ENSEMBLE), end="")
 
 
 def deploy(registry: Registry | None, values: Path | None) -> None:
@@ -73,30 +137,16 @@ def deploy(registry: Registry | None, values: Path | None) -> None:
     cluster, architectures = checked_cluster(registry)
     if registry:
         registry.check()
-    say(f"deploying to the context {cluster.context}. The first build takes up to half an hour on two cores")
+    is_first_installation = not cluster.has_had_operator()
+
+    say(f"deploying to the context {cluster.context}")
+    optimised = registry is not None or is_set("RELEASE")
     named = registry or Registry.parse(REGISTRY)
     with tempfile.TemporaryDirectory() as scratch:
-        tag, images = (in_container if has_container else on_this_machine)(architectures, named, Path(scratch))
-        for name, archives in images.items():
-            if registry:
-                registry.push_image(name, tag, archives)
-            else:
-                run("kind", "load", "image-archive", f"--name={cluster.context.removeprefix('kind-')}", *archives)
-        options = ["--install", "--create-namespace", f"--namespace={chart.NAME}", f"--kube-context={cluster.context}", "--reset-then-reuse-values", "--wait"]
-        # Kept values must not replace the images that were just built.
-        options += ["--set=imageRegistry=,image.digest="]
-        for value, name in (("image", "zk-operator"), ("serverImage", "zk-server")):
-            options += [f"--set={value}.registry={named.host},{value}.repository={named.folder}{name},{value}.tag="]
-        say("installing the operator")
-        run("helm", "upgrade", chart.NAME, chart.archive(named, tag, Path(scratch)), *options, *([f"--values={values}"] if values else []))
-    # An ensemble of that name keeps its spec.
-    if cluster.kubectl("get", ENSEMBLE, "--ignore-not-found"):
-        say("If the images are new, the operator now restarts the members. `kubectl zk status` shows the progress")
-    else:
-        cluster.kubectl("apply", "-f", REPO / "examples/minimal.yaml")
-    say(f"waiting for {ENSEMBLE}")
-    try:
-        cluster.kubectl("wait", "--for=condition=Ready", "--timeout=5m", ENSEMBLE)
-    except Failure:
-        raise Failure(f"{ENSEMBLE} is not ready: `kubectl describe {ENSEMBLE}` gives the cause") from None
-    print(cluster.kubectl("get", ENSEMBLE), end="")
+        images = (in_container if has_container else on_this_machine)(architectures, optimised, named, Path(scratch))
+        distribute(images, cluster, registry)
+        install_operator(cluster, chart.archive(named, images.tag, Path(scratch)), named, values)
+
+    show_ensembles(cluster, is_first_installation)
+    if not optimised:
+        say("These programs are not optimised, so do not measure their speed. `make deploy RELEASE=1` builds optimised ones")

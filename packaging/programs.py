@@ -1,14 +1,14 @@
-"""Builds the programs of a release, so that their bytes depend neither on the folder nor on the time."""
+"""Builds the programs that go into images."""
 
 import os
 import tempfile
 from pathlib import Path
 
-from project import REPO, TARGET, Architecture, run, say, tool
+from project import REPO, TARGET, Architecture, run, run_showing_progress, say, tool
 
 
 def build(architecture: Architecture) -> Path:
-    """Returns the folder of zk-server, zk-cli, zk-operator and kubectl-zk."""
+    """Returns the folder of the optimised zk-server, zk-cli, zk-operator and kubectl-zk. Their bytes depend neither on the checkout's place nor on the time."""
     target = f"{architecture.machine}-unknown-linux-gnu"
     places = {Path(os.environ.get("CARGO_HOME", Path.home() / ".cargo")): "/cargo", REPO: "/zkensemble", TARGET: "/target"}
     # With the component rust-src, the compiler would name the standard library by its place on this machine.
@@ -29,6 +29,12 @@ def build(architecture: Architecture) -> Path:
     cargo = REPO / "packaging/profile/cargo.sh"
     run(cargo, "auditable", "build", "--release", "--locked", f"--target={target}", "-pzk-server", "-pzk-cli", "-pzk-operator", environment=environment, folder=REPO)
     return TARGET / target / "release"
+
+
+def build_unoptimised() -> Path:
+    """Returns the folder of the programs of `make quickstart`."""
+    run_showing_progress("make", "--no-print-directory", "programs")
+    return TARGET / "debug"
 
 
 def stripped(program: Path, architecture: Architecture) -> bytes:

@@ -76,6 +76,12 @@ def run(*command: str | Path, environment: Mapping[str, str] | None = None, fold
     return output
 
 
+def run_showing_progress(*command: str | Path) -> None:
+    """For a step of minutes. Its output joins the messages, because the standard output may carry an archive."""
+    if code := subprocess.run(command, cwd=REPO, stdout=sys.stderr).returncode:
+        raise Failure(f"`{' '.join(map(str, command))}` ended with exit code {code}")
+
+
 def is_set(variable: str) -> bool:
     return os.environ.get(variable, "").lower() in ("1", "true", "yes")
 

@@ -10,7 +10,7 @@ import tempfile
 from pathlib import Path
 
 from archives import Tree, write
-from build import build
+from build import build, build_for_cluster
 from deploy import checked_cluster, deploy
 from dist import assemble, assembled
 from project import REGISTRY, TARGET, VERSION, Architecture, Failure, is_set, main_of
@@ -54,7 +54,8 @@ def publish_release() -> None:
 
 def archives() -> None:
     """The part of `make deploy` that runs in a container. `deploy.in_container` reads the output."""
-    built, tree = build(map(Architecture, os.environ["ARCHITECTURES"].split())), Tree()
+    architectures = set(map(Architecture, os.environ["ARCHITECTURES"].split()))
+    built, tree = build_for_cluster(architectures, optimised=is_set("RELEASE")), Tree()
     with tempfile.TemporaryDirectory() as scratch:
         built.archives(Registry.parse(os.environ["REGISTRY"]), Path(scratch))
         tree.copy(Path(scratch), ".")

@@ -35,20 +35,27 @@ setup_compilers() {
   done
 }
 
-setup_pushing() {
-  setup_compilers amd64 arm64
-  have skopeo || apt_install skopeo
-}
+# `helm upgrade --reset-then-reuse-values` came with 3.14.
+helm_is_new() { have helm && printf 'v3.14\n%s\n' "$(helm version --template='{{.Version}}')" | sort -VC; }
 
+setup_skopeo() { have skopeo || apt_install skopeo; }
+
+# An optimised build installs its own tools later, because they depend on the nodes of the cluster.
 setup_deploy() {
-  setup_programs
-  setup_helm
-  [ -z "${REGISTRY:-}" ] || setup_pushing
+  [ -z "${REGISTRY:-}" ] || setup_skopeo
+  setup_build
+  setup_image
+  helm_is_new || [ -d "$HELM_DIR" ] || {
+    say "Helm 3.14 or later is not installed. To save the next minutes, press Ctrl-C, install it (https://helm.sh/docs/intro/install/), and run this again"
+    setup_helm
+  }
 }
 
 setup_release() {
-  setup_deploy
-  setup_pushing
+  setup_programs
+  setup_helm
+  setup_compilers amd64 arm64
+  setup_skopeo
   setup_tool syft "$SYFT_VERSION" build_go "github.com/anchore/syft/cmd/syft@v$SYFT_VERSION"
   setup_tool cosign "$COSIGN_VERSION" build_go "github.com/sigstore/cosign/v3/cmd/cosign@v$COSIGN_VERSION"
 }

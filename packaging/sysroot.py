@@ -70,7 +70,8 @@ def latest(architecture: Architecture) -> Sysroot:
         try:
             run(*apt, "install", "--yes", "--download-only", "--no-install-recommends", *PACKAGES)
         except Failure as failure:
-            raise Failure(f"{update.stderr}{failure}\nThe package sources of this machine must offer {architecture}, as Debian's do.") from None
+            advice = f"The package sources of this machine must offer {architecture}, as Debian's do. `make deploy CONTAINER=1` builds in a container of Debian."
+            raise Failure(f"{update.stderr}{failure}\n{advice}") from None
         archives = sorted(scratch.glob("archives/*.deb"))
         unpacked = home(architecture) / hashlib.sha256(str([path.name for path in archives]).encode()).hexdigest()[:8]
         if not unpacked.exists():

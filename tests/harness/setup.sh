@@ -15,8 +15,8 @@
 #   setup.sh newest    Go, and the newest Kubernetes built with it once (about 10 minutes)
 #   setup.sh oldest    the oldest Kubernetes that the chart supports
 #   setup.sh image [ARCHITECTURE...]  Rust, the tools that write images, and cross compilers  (make image)
-#   setup.sh deploy    the above and Helm; with REGISTRY also skopeo and a cross compiler     (make deploy)
-#   setup.sh release   the above, syft, cosign                                                (make release, make publish)
+#   setup.sh deploy    Rust, the tools that write images, Helm; with REGISTRY also skopeo     (make deploy)
+#   setup.sh release   all of `image`, the newest Helm, skopeo, syft, cosign                  (make release, make publish)
 #   setup.sh release-tests  the above, all of `test`, a registry, an emulator of arm64, actionlint, podman  (make test-release)
 #   setup.sh site      mdBook                                                                 (make site)
 #   setup.sh debian    a minimal system with systemd for the tests of the package, made once (about 2 minutes)

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from making import WITH_A_BUILD, call, make, one
 from project import REPO, TARGET, Architecture, tool
-from zkharness import places
+from zkharness import places, tools
 from zkharness.kubernetes import CLUSTER, host_address, kubectl
 from zkharness.manual import block
 
@@ -18,7 +18,7 @@ pytestmark = WITH_A_BUILD
 
 
 @pytest.fixture
-def cluster(dist, monkeypatch):
+def cluster(monkeypatch):
     """Returns its folder. It has another number than the cluster of the other stages."""
     monkeypatch.setenv("E2E_INDEX", str((int(os.environ.get("E2E_INDEX", "0")) + 20) % 50))
     config = call(CLUSTER, "kubeconfig").strip()
@@ -34,8 +34,8 @@ def cluster(dist, monkeypatch):
 
 
 @pytest.fixture
-def registry(cluster, start_registry):
-    """The name of a registry from which the nodes pull."""
+def registry(dist, cluster, start_registry):
+    """The name of a registry from which the nodes pull. The release is built first, so that the cluster gets the cores."""
     address = start_registry(host_address()).address
     (cluster / "registries" / address).mkdir(parents=True)
     # Debian's containerd ignores a file without the table `host`.
@@ -82,15 +82,35 @@ def test_deploy_builds_in_a_container(registry, in_container, monkeypatch):
 KIND = f"""#!/bin/sh -e
 case "$*" in
 "create cluster") kubectl config rename-context "$(kubectl config current-context)" kind-kind ;;
-"load image-archive --name=kind "*) shift 3 && '{CLUSTER}' load-image "$@" ;;
+"load image-archive --name=kind "*) shift 3 && ZKE_CACHE='{places.CACHE}' '{CLUSTER}' load-image "$@" ;;
 "delete cluster") kubectl config delete-context kind-kind ;;
 *) exit 2 ;;
 esac
 """
 
 
-def test_the_commands_of_getting_started_print_what_the_page_shows(cluster, tmp_path):
+@pytest.fixture
+def with_kind(cluster, tmp_path, monkeypatch):
     (tmp_path / "kind").write_text(KIND)
     (tmp_path / "kind").chmod(0o755)
-    config = shutil.copy(os.environ["KUBECONFIG"], tmp_path / "kubeconfig")
-    print(call(REPO / "tests/release/getting_started.py", KUBECONFIG=str(config), PATH=f"{tmp_path}:{os.environ['PATH']}"))
+    monkeypatch.setenv("PATH", f"{tmp_path}:{Path(tools.helm()).parent}", prepend=":")
+    monkeypatch.setenv("KUBECONFIG", str(shutil.copy(os.environ["KUBECONFIG"], tmp_path / "kubeconfig")))
+
+
+def test_the_commands_of_getting_started_print_what_the_page_shows(with_kind):
+    print(call(REPO / "tests/release/getting_started.py"))
+
+
+def test_deploy_to_kind_takes_the_programs_of_quickstart_and_creates_zoo_only_once(with_kind, tmp_path):
+    """Fault: it compiled for half an hour, built Helm, and each upgrade brought a deleted `zoo` back."""
+    cache = tmp_path / "cache"
+    call("kind", "create", "cluster")
+    (tmp_path / "values.yaml").write_text("logFormat: no such format\n")
+    assert "logFormat" in make("deploy", f"VALUES={tmp_path}/values.yaml", succeeds=False, ZKE_CACHE=str(cache))
+
+    assert re.search(r"^zoo +True +3 ", make("deploy", ZKE_CACHE=str(cache)), re.M)
+    assert [tool.name.partition("-")[0] for tool in cache.iterdir()] == ["sysroot"]
+
+    kubectl("delete", "zke/zoo")
+    make("deploy", ZKE_CACHE=str(cache))
+    assert kubectl("get", "zke", "--all-namespaces", "--output=name") == ""
