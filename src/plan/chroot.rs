@@ -9,7 +9,7 @@ use zk_crd::{ConditionExt as _, Tenant, ZkEnsemble, ZkNode, ZkNodeStatus};
 use zk_member_api::{ChrootState, Claimant, Limits};
 
 use super::layout::{Layout, POD_SECURE_PORT};
-use crate::connection::{connection_string, is_service_published};
+use crate::connection::ClientHosts;
 use crate::membership::Membership;
 use crate::template::secrets::client_tls;
 
@@ -183,8 +183,8 @@ pub fn connection(node: &ZkNode, ensemble: &ZkEnsemble) -> BTreeMap<String, Stri
         (ensemble.metadata.namespace.clone().unwrap_or_default(), ensemble.spec.cluster_domain.clone());
     let service = format!("{name}.{namespace}.svc.{domain}");
     let (layout, wanted) = (Layout::Cluster { namespace, domain }, Membership::wanted(&ensemble.spec));
-    let has_service = |id| is_service_published(ensemble, id);
-    let members = |secure| connection_string(ensemble, &layout, wanted.ids(), secure, has_service);
+    let hosts = ClientHosts::published(ensemble, wanted.ids().collect());
+    let members = |secure| hosts.connection_string(ensemble, &layout, secure);
     let mut data = BTreeMap::from([("ZOOKEEPER_CHROOT".to_owned(), path.clone())]);
     for (key, plain, secure) in [
         (CONNECTION_KEY, format!("{service}:2181"), format!("{service}:{POD_SECURE_PORT}")),

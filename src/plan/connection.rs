@@ -2,44 +2,93 @@
 //!
 //! It names each member by its own Service, whose address outlives the pod. The name of a pod is worse: DNS keeps the address of
 //! a deleted pod for some time, and kazoo waits there until its session has expired. go-zookeeper resolves names only once. So
-//! the name of the pod stands only for a member whose Service is missing, or is not in the certificate.
+//! the name of the pod stands only for a member whose Service is missing, or is not in the certificate. If the certificate
+//! lacks the pod too, the Service of the ensemble stands for all members.
+
+use std::collections::BTreeSet;
 
 use zk_crd::ZkEnsemble;
 
-use crate::layout::{Address, Layout};
+use crate::layout::{Address, Layout, POD_SECURE_PORT};
 use crate::membership::MemberId;
 use crate::observation::observed::Observed;
 use crate::template::certificates::{member_service, service_names};
 use crate::template::secrets::client_tls;
 
-/// The connection string with `members`. `secure` chooses the ports for TLS.
-pub(crate) fn connection_string(
-    ensemble: &ZkEnsemble,
-    layout: &Layout,
-    members: impl Iterator<Item = MemberId>,
-    secure: bool,
-    has_service: impl Fn(MemberId) -> bool,
-) -> String {
-    let server = |id| {
-        let Address { host, client_port, secure_port, .. } = layout.address(ensemble.name(), id);
-        let host = if has_service(id) { service_host(ensemble, id) } else { host };
-        format!("{host}:{}", if secure { secure_port } else { client_port })
-    };
-    members.map(server).collect::<Vec<_>>().join(",")
+const SERVICE_PLAIN_PORT: u16 = 2181;
+
+/// The hosts that the connection string names.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum ClientHosts {
+    /// Each member by its Service, or else by its pod.
+    Members { all: Vec<MemberId>, with_service: BTreeSet<MemberId> },
+    /// This name of the ensemble's Service.
+    EnsembleService(String),
+}
+
+impl ClientHosts {
+    /// The best hosts under which clients can verify the certificate.
+    pub(crate) fn choose(ensemble: &ZkEnsemble, observed: &Observed, all: Vec<MemberId>) -> Self {
+        let with_service: BTreeSet<MemberId> =
+            all.iter().copied().filter(|id| is_service_usable(ensemble, observed, *id)).collect();
+        let is_pod_usable =
+            |id| is_certified(ensemble, observed, &observed.layout.address(ensemble.name(), id).host);
+        if all.iter().all(|id| with_service.contains(id) || is_pod_usable(*id)) {
+            return Self::Members { all, with_service };
+        }
+
+        // If the certificate has no name inside the cluster, clients that use this string do not verify names.
+        let mut longest_first = service_names(ensemble, ensemble.name()).into_iter().rev();
+        match longest_first.find(|host| is_certified(ensemble, observed, host)) {
+            Some(host) => Self::EnsembleService(host),
+            None => Self::Members { all, with_service },
+        }
+    }
+
+    /// The choice that the ensemble's status shows.
+    pub(crate) fn published(ensemble: &ZkEnsemble, all: Vec<MemberId>) -> Self {
+        let published = ensemble.status.as_ref().and_then(|status| status.connection_string.as_deref());
+        let is_published =
+            |host: &str| published.unwrap_or_default().split([',', ':']).any(|part| part == host);
+
+        if let Some(host) =
+            service_names(ensemble, ensemble.name()).into_iter().find(|host| is_published(host))
+        {
+            return Self::EnsembleService(host);
+        }
+        let with_service =
+            all.iter().copied().filter(|id| is_published(&service_host(ensemble, *id))).collect();
+        Self::Members { all, with_service }
+    }
+
+    /// `secure` chooses the ports for TLS.
+    pub(crate) fn connection_string(&self, ensemble: &ZkEnsemble, layout: &Layout, secure: bool) -> String {
+        match self {
+            Self::EnsembleService(host) => {
+                format!("{host}:{}", if secure { POD_SECURE_PORT } else { SERVICE_PLAIN_PORT })
+            }
+            Self::Members { all, with_service } => {
+                let server = |id: &MemberId| {
+                    let Address { host, client_port, secure_port, .. } = layout.address(ensemble.name(), *id);
+                    let host = if with_service.contains(id) { service_host(ensemble, *id) } else { host };
+                    format!("{host}:{}", if secure { secure_port } else { client_port })
+                };
+                all.iter().map(server).collect::<Vec<_>>().join(",")
+            }
+        }
+    }
 }
 
 /// Whether clients can reach the member by the name of its Service.
-pub(crate) fn is_service_usable(ensemble: &ZkEnsemble, observed: &Observed, id: MemberId) -> bool {
-    let host = service_host(ensemble, id);
-    let is_certified = observed.member_services.certificate_names.iter().any(|name| covers(name, &host));
-    observed.member_services.existing.contains(&id) && (is_certified || client_tls(ensemble).is_none())
+fn is_service_usable(ensemble: &ZkEnsemble, observed: &Observed, id: MemberId) -> bool {
+    observed.member_services.existing.contains(&id)
+        && is_certified(ensemble, observed, &service_host(ensemble, id))
 }
 
-/// Whether the ensemble's status names the member by its Service.
-pub(crate) fn is_service_published(ensemble: &ZkEnsemble, id: MemberId) -> bool {
-    let host = service_host(ensemble, id);
-    let published = ensemble.status.as_ref().and_then(|status| status.connection_string.as_deref());
-    published.unwrap_or_default().split([',', ':']).any(|part| part == host)
+/// Whether a client that connects to `host` accepts the members' certificate, if they have one.
+fn is_certified(ensemble: &ZkEnsemble, observed: &Observed, host: &str) -> bool {
+    let names = &observed.member_services.certificate_names;
+    client_tls(ensemble).is_none() || names.iter().any(|name| covers(name, host))
 }
 
 fn service_host(ensemble: &ZkEnsemble, id: MemberId) -> String {
@@ -63,14 +112,40 @@ mod tests {
 
     const SERVICE: &str = "zoo-member-1.n.svc.cluster.local";
 
-    fn is_usable(spec: &Value, exists: bool, names: &[&str]) -> bool {
+    fn given(spec: &Value, exists: bool, names: &[&str]) -> (ZkEnsemble, Observed) {
         let resource = json!({ "metadata": { "name": "zoo", "namespace": "n" }, "spec": spec });
         let ensemble: ZkEnsemble = serde_json::from_value(resource).expect("a resource");
         let mut observed =
             Observed::new(Layout::Cluster { namespace: "n".into(), domain: "cluster.local".into() });
         observed.member_services.existing.extend(exists.then_some(MemberId(1)));
         observed.member_services.certificate_names.extend(names.iter().map(|name| (*name).to_owned()));
+        (ensemble, observed)
+    }
+
+    fn is_usable(spec: &Value, exists: bool, names: &[&str]) -> bool {
+        let (ensemble, observed) = given(spec, exists, names);
         is_service_usable(&ensemble, &observed, MemberId(1))
+    }
+
+    /// Fault: with a certificate for only the ensemble's Service, the string named pods, which clients refused.
+    #[test]
+    fn the_string_has_the_best_names_of_the_certificate_and_a_zknode_gets_the_same() {
+        let tls = json!({ "tls": { "client": { "secretName": "c" } } });
+        let (pods, pod) = ("*.zoo-headless.n.svc.cluster.local", "zoo-0.zoo-headless.n.svc.cluster.local");
+        for (names, host) in [
+            (&[SERVICE, pods, "zoo"][..], SERVICE),
+            (&[pods, "zoo"], pod),
+            (&["zoo", "zoo.n.svc"], "zoo.n.svc"),
+            (&["zk.example.com"], pod),
+        ] {
+            let (mut ensemble, observed) = given(&tls, true, names);
+            let hosts = ClientHosts::choose(&ensemble, &observed, vec![MemberId(1)]);
+            let text = hosts.connection_string(&ensemble, &observed.layout, true);
+            assert_eq!(text, format!("{host}:2281"));
+
+            ensemble.status.get_or_insert_default().connection_string = Some(text);
+            assert_eq!(ClientHosts::published(&ensemble, vec![MemberId(1)]), hosts);
+        }
     }
 
     #[test]

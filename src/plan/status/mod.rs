@@ -126,8 +126,8 @@ fn connection_string(scene: &Scene<'_>) -> String {
         members.observers.clear();
     }
     let secure = client_tls(ensemble).is_some_and(|tls| !tls.plaintext);
-    let has_service = |id| connection::is_service_usable(ensemble, observed, id);
-    connection::connection_string(ensemble, &observed.layout, members.ids(), secure, has_service)
+    let hosts = connection::ClientHosts::choose(ensemble, observed, members.ids().collect());
+    hosts.connection_string(ensemble, &observed.layout, secure)
 }
 
 /// The concern that acts. If none does, the first one that waits.
