@@ -1,9 +1,11 @@
 """Real faults make the chart's alerts fire in a real Prometheus, and the fix of the runbook ends each alert."""
 
 import re
+from urllib.request import urlopen
 
 import pytest
 from kazoo.exceptions import SystemZookeeperError
+from zkharness.charts import CHART
 from zkharness.clients import client
 from zkharness.divergence import make_divergent
 from zkharness.incidents import obey, wait_healed
@@ -193,3 +195,30 @@ def test_a_first_install_with_thousandths_of_a_byte_names_the_limit(operator, na
 def test_a_first_install_with_a_missing_secret_names_it(operator, namespace, story):
     ZkEnsemble(namespace, tls={"client": {"secretName": "missing"}}).apply()
     story.reach("first-secret")
+
+
+def test_the_deletion_of_a_namespace_does_not_page(operator, namespace, prometheus):
+    """Fault: Kubernetes deletes the ensemble only after the last pod of the namespace, so QuorumLost fired meanwhile."""
+    zoo = ZkEnsemble(namespace).apply().wait()
+    prometheus.wait_silent("QuorumLost")
+    slow_to_end = {"name": "application", "finalizers": ["example.com/slow"]}
+    spec = {"schedulingGates": [{"name": "example.com/never"}], "containers": [{"name": "none", "image": "none"}]}
+    namespace.apply({"apiVersion": "v1", "kind": "Pod", "metadata": slow_to_end, "spec": spec})
+
+    try:
+        namespace.kubectl("delete", "namespace", namespace.name, "--wait=false")
+        wait_until(lambda: not zoo.pods(), 120, "the members have ended", pause_s=0.5)
+        wait_until(lambda: not prometheus.query("zk_ensemble_condition"), 30, "the operator reports no ensemble", pause_s=0.5)
+        assert not prometheus.firing("QuorumLost")
+    finally:
+        namespace.kubectl("patch", "pod", "application", "--type=merge", "--patch", '{"metadata": {"finalizers": null}}')
+
+
+def test_the_check_in_the_notes_of_helm_tells_whether_prometheus_has_the_rules(operator, namespace, prometheus):
+    """The API server of the test cluster reaches no pod, so this asks Prometheus directly for the path behind its proxy."""
+    path, pattern = re.findall(r"/proxy(/\S+)' \| grep -o '(.+)'", (CHART / "templates/NOTES.txt").read_text())[0]
+    ZkEnsemble(namespace, replicas=1).apply().wait()
+    prometheus.wait_silent("QuorumLost")
+
+    with urlopen(f"http://{prometheus.address}{path}", timeout=10) as answer:
+        assert pattern in answer.read().decode()

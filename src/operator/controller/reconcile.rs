@@ -9,7 +9,7 @@ use kube::core::error_boundary::InvalidObject;
 use kube::runtime::controller::Action;
 use kube::{Resource as _, ResourceExt as _};
 use tracing::warn;
-use zk_crd::ZkEnsemble;
+use zk_crd::{ConditionType, ZkEnsemble};
 use zk_probe::backoff::Backoff;
 
 use super::shared::Shared;
@@ -22,6 +22,9 @@ const RETRY: Backoff = Backoff { first: Duration::from_secs(1), longest: Duratio
 /// Longest time for one pass. The API server may accept a request and never answer it. The next pass decides again from
 /// facts.
 const PASS_LIMIT: Duration = Duration::from_secs(120);
+
+/// The check for a deleted namespace delays the repair of an ensemble that is down by at most this time.
+const NAMESPACE_CHECK_LIMIT: Duration = Duration::from_secs(2);
 
 /// With this, at most 20 passes a second are for idle ensembles.
 const IDLE_PER_ENSEMBLE: Duration = Duration::from_millis(50);
@@ -39,7 +42,7 @@ pub(super) async fn pass(object: Arc<Guarded>, shared: Arc<Shared>) -> Result<Ac
         Ok(ensemble) => ensemble,
         Err(invalid) => return refuse(&name, invalid, &shared).await,
     };
-    if ensemble.metadata.deletion_timestamp.is_some() {
+    if is_being_deleted(ensemble, &shared).await {
         // Kubernetes deletes the objects that the ensemble owns.
         shared.forget(&name);
         return Ok(Action::await_change());
@@ -64,6 +67,24 @@ pub(super) async fn pass(object: Arc<Guarded>, shared: Arc<Shared>) -> Result<Ac
     failure.map_or(Ok(()), Err)?;
     known.failures.store(0, Ordering::Relaxed);
     Ok(Action::requeue(wait))
+}
+
+/// Kubernetes deletes the other objects of a namespace only when all its pods have ended. Until then, an ensemble in it looks
+/// as if it had lost its quorum, and that would page.
+async fn is_being_deleted(ensemble: &ZkEnsemble, shared: &Shared) -> bool {
+    if ensemble.metadata.deletion_timestamp.is_some() {
+        return true;
+    }
+
+    let is_down = ensemble.status.as_ref().is_some_and(|status| !status.is_true(ConditionType::Available));
+    if !is_down || !ensemble.has_begun() || ensemble.spec.hibernate {
+        return false;
+    }
+
+    let namespace = ensemble.namespace().unwrap_or_default();
+    let asked =
+        tokio::time::timeout(NAMESPACE_CHECK_LIMIT, shared.cluster.is_namespace_terminating(&namespace));
+    asked.await.unwrap_or(false)
 }
 
 /// Without writes, members neither diverge nor fill their disks, and a watch reports a member that stops serving. So a large

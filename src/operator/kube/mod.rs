@@ -33,6 +33,7 @@ mod lost_pods;
 mod member_tls;
 mod name_locks;
 mod names;
+mod namespace;
 mod nodes;
 mod object_store;
 mod objects;

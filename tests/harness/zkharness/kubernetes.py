@@ -191,7 +191,7 @@ class Namespace:
 
     def delete(self):
         """Without waiting for the pods in it to end."""
-        kubectl("delete", "namespace", self.name, "--wait=false")
+        kubectl("delete", "namespace", self.name, "--wait=false", "--ignore-not-found")
 
 
 def is_ready(pod):
