@@ -5,7 +5,7 @@ use zk_plan::status::summary;
 use zk_plan::volumes::old_volumes::newest;
 use zk_plan::{History, MemberId, Membership, Plan, Zxid};
 
-use crate::beginnings::{ask_for_restore, leave_data};
+use crate::beginnings::{ask_for_restore, leave_data, lose_zone};
 use crate::fake::{Fake, Quality, ensemble};
 
 /// A new resource over the volumes of an earlier one with `voters`, of which `holders` are left.
@@ -133,4 +133,18 @@ fn members_take_the_new_list_of_voters_if_replicas_are_lowered_before_the_beginn
             assert_eq!(member.first_voters, Some(fake.wanted().voters), "{}", fake.picture());
         }
     }
+}
+
+/// Fault: the status said only that the member had yet to answer.
+#[test]
+fn the_wait_for_an_unbound_pvc_of_a_user_names_its_cause() {
+    let mut fake = Fake::new(ensemble(3, 0));
+    lose_zone(&mut fake, &[MemberId(3)]);
+    let before_the_resource = fake.now - std::time::Duration::from_secs(60);
+    fake.volumes.get_mut(&MemberId(3)).expect("a claim").created_at = before_the_resource;
+
+    let summary = fake.run(60).summary;
+
+    assert!(summary.contains("its PVC is older than this resource"), "{summary}");
+    assert_eq!(fake.acts(), [""; 0]);
 }

@@ -296,3 +296,15 @@ fn a_member_with_faulty_epoch_files_does_not_become_the_second_voter() {
     fake.member(2).epoch_files_error = None;
     fake.run_until(Fake::done);
 }
+
+/// Fault: the status said "it does not run", and only a cut table cell had the cause.
+#[test]
+fn the_wait_for_a_new_member_quotes_why_it_does_not_run() {
+    let mut fake = resized((3, 0), (5, 0));
+    fake.run(2);
+    fake.member(4).state = State::Dead(100_000);
+
+    let summary = fake.run(10).summary;
+
+    assert!(summary.contains("has yet to answer: it does not run: exited with 1"), "{summary}");
+}
