@@ -1,5 +1,6 @@
 """Four client libraries keep their sessions with the recommended connection string. Each is unpatched, and has its defaults."""
 
+import logging
 import subprocess
 import sys
 import uuid
@@ -8,6 +9,7 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 import pytest
+from kazoo.client import KazooClient
 from zkharness import java, tools
 from zkharness.kubernetes import dns_address, kubectl, nodes_lost
 from zkharness.places import REPO
@@ -17,6 +19,7 @@ from zkharness.servers import wait_until
 HOLDERS = Path(__file__).with_name("holders")
 # Clients choose their member at random, so several of them meet more cases.
 CLIENTS_PER_LIBRARY = 3
+KAZOO_CLIENTS = 30
 
 
 @pytest.fixture(scope="module")
@@ -96,7 +99,7 @@ def test_a_rollout_and_a_drain_cost_no_client_its_session(operator, namespace, l
 
 @pytest.mark.timeout(600)
 def test_a_lost_node_costs_no_client_its_session(operator, namespace, libraries):
-    """kazoo is left out: it waits for a whole session timeout at a silent address, and a Service leads to a lost node for some time."""
+    """kazoo cannot always keep it, as the next test shows."""
     zoo = ZkEnsemble(namespace).apply().wait_rolled_out()
     node = zoo.pods()[zoo.leader()]["spec"]["nodeName"]
     others = {name: command for name, command in libraries.items() if name != "kazoo"}
@@ -104,3 +107,30 @@ def test_a_lost_node_costs_no_client_its_session(operator, namespace, libraries)
     with ExitStack() as outage, sessions_kept(others, zoo.member_addresses()):
         outage.enter_context(nodes_lost(node))
         zoo.wait_reason("Ready", "NodeLost")
+
+
+@pytest.mark.timeout(600)
+@pytest.mark.parametrize("role", ["leader", "follower"])
+def test_kazoo_loses_a_session_only_if_it_waits_at_the_address_of_the_lost_node(operator, namespace, caplog, role):
+    """Its timeout for a connect is the whole session timeout, and a Service leads to a lost node for some time."""
+    zoo = ZkEnsemble(namespace).apply().wait_rolled_out()
+    node = zoo.pods()[getattr(zoo, role)()]["spec"]["nodeName"]
+    loggers = [logging.getLogger(f"holder-{number}") for number in range(KAZOO_CLIENTS)]
+    clients = {logger.name: KazooClient(zoo.member_addresses(), logger=logger) for logger in loggers}
+
+    with ExitStack() as stack:
+        for client in clients.values():
+            client.start()
+            stack.callback(client.close)
+            stack.callback(client.stop)
+        before = {name: client.client_id for name, client in clients.items()}
+
+        with nodes_lost(node):
+            zoo.wait_reason("Ready", "NodeLost")
+            wait_until(lambda: all(client.connected for client in clients.values()), 60, "all clients have a session", pause_s=0.5)
+            expired = {name for name, client in clients.items() if client.client_id != before[name]}
+
+    waited = {record.name for record in caplog.records if "socket connection error" in record.getMessage() and "refused" not in record.getMessage()}
+    print(f"of {KAZOO_CLIENTS} clients, {len(waited)} waited at the silent address, and {len(expired)} lost their session")
+    print({record.getMessage() for record in caplog.records})
+    assert expired <= waited
