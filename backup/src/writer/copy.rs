@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use zk_jute::txn::LoggedTxn;
-use zk_member_api::Zxid;
+use zk_member_api::{LEADER_NOT_REACHED, Zxid};
 
 use super::source::{Next, View};
 use super::state::{Duty, Writer};
@@ -222,7 +222,7 @@ impl<S: Store, M: Members, C: Clock> Writer<S, M, C> {
             *copied.stuck.insert(copied.stuck.filter(|(at, _)| *at == zxid).unwrap_or((zxid, now)));
         Err(match failure {
             _ if !view.members.iter().any(|member| member.leads) => {
-                Fault::Failed("the leader does not answer".to_owned())
+                Fault::Failed(LEADER_NOT_REACHED.to_owned())
             }
             _ if differs => other_transaction(zxid),
             Some(failure) if now >= since + STUCK_MAX => Fault::Unreadable(failure.to_string()),

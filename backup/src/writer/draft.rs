@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tracing::info;
-use zk_member_api::Zxid;
+use zk_member_api::{LEADER_NOT_REACHED, Zxid};
 
 use super::copy::Outcome;
 use super::state::Writer;
@@ -52,8 +52,7 @@ impl<S: Store, M: Members, C: Clock> Writer<S, M, C> {
         let member = able[attempt as usize % able.len()].index;
         let (zxid, parts) = self.members.snapshot(member).await?;
         // Read after the snapshot has its zxid, so that the snapshot has no later write.
-        let clock =
-            self.view().await?.clock.ok_or_else(|| Fault::Failed("the leader does not answer".to_owned()))?;
+        let clock = self.view().await?.clock.ok_or_else(|| Fault::Failed(LEADER_NOT_REACHED.to_owned()))?;
         let (last, agent_time) = (self.stamp(member, zxid).await?, self.archive.clock.now());
         let taken = last
             .map(|last| last.time)

@@ -32,3 +32,6 @@ pub use reload::ReloadFacts;
 pub use source::{Source, SourceServer, SourceSummary};
 pub use states::{DiskState, FaultKind, ResyncPhase, Role};
 pub use zxid::Zxid;
+
+/// The problem that a backup agent reports to the operator if it reaches members, but not their leader.
+pub const LEADER_NOT_REACHED: &str = "the leader does not answer";

@@ -3,6 +3,7 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 use zk_crd::{BackupSpec, BackupStatus, Reason};
+use zk_member_api::LEADER_NOT_REACHED;
 
 use crate::agent::{NO_MEMBER, Report};
 
@@ -55,12 +56,17 @@ pub fn status(
 #[must_use]
 pub fn verdict(report: Result<&Report, &str>, age: i64, status: &BackupStatus) -> Verdict {
     let report = match report {
-        Ok(report) if age < STARTING_SECONDS && report.problem.as_deref() == Some(NO_MEMBER) => {
-            return (None, Reason::BackupPending, format!("{NO_MEMBER} yet"));
-        }
         Ok(report) => report,
         Err(why) => return (None, Reason::BackupPending, why.to_owned()),
     };
+
+    // DNS can lack the name of any new member, be it the leader or all of them.
+    let may_be_dns =
+        |problem: &&str| age < STARTING_SECONDS && [NO_MEMBER, LEADER_NOT_REACHED].contains(problem);
+    if let Some(problem) = report.problem.as_deref().filter(may_be_dns) {
+        return (None, Reason::BackupPending, format!("{problem} yet"));
+    }
+
     let own = report.backup.clone().unwrap_or_default();
     let restorable = report.settled && status.first_recoverability_point.is_some();
     let failure = if let Some(problem) = report.problem.clone() {
@@ -148,10 +154,12 @@ mod tests {
 
     /// Fault: the first backup of a healthy ensemble was reported as failed, because DNS did not have the members' names yet.
     #[test]
-    fn a_new_agent_has_a_minute_to_reach_a_member() {
-        let report = Report { problem: Some(NO_MEMBER.to_owned()), ..Report::default() };
-        let reasons = [59, 60].map(|age| verdict(Ok(&report), age, &BackupStatus::default()).1);
-        assert_eq!(reasons, [Reason::BackupPending, Reason::BackupFailed]);
+    fn a_new_agent_has_a_minute_to_reach_the_leader() {
+        for problem in [NO_MEMBER, LEADER_NOT_REACHED] {
+            let report = Report { problem: Some(problem.to_owned()), ..Report::default() };
+            let reasons = [59, 60].map(|age| verdict(Ok(&report), age, &BackupStatus::default()).1);
+            assert_eq!(reasons, [Reason::BackupPending, Reason::BackupFailed], "{problem}");
+        }
     }
 
     /// Fault: with each new agent, the status said again that finished requests wait.
