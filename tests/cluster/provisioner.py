@@ -130,15 +130,25 @@ def volume(name, claim, storage_class, node):
     }  # fmt: skip
 
 
+def condition(claim, kind):
+    """Kubernetes sets conditions of its own, such as `Unused` from 1.37 on."""
+    return next((one for one in claim["status"].get("conditions", []) if one["type"] == kind), None)
+
+
+def add_condition(api, claim, path, **fields):
+    now = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
+    added = {"status": "True", "lastTransitionTime": now, **fields}
+    api.merge(path, {"status": {"conditions": [*claim["status"].get("conditions", []), added]}})
+
+
 def has_new_pod(api, claim, path):
     """Whether the claim's pod was created after the claim began to wait for one."""
-    about, waiting = claim["metadata"], claim["status"].get("conditions")
+    about, waiting = claim["metadata"], condition(claim, "FileSystemResizePending")
     if not waiting:
-        now = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
-        api.merge(path, {"status": {"conditions": [{"type": "FileSystemResizePending", "status": "True", "lastTransitionTime": now}]}})
+        add_condition(api, claim, path, type="FileSystemResizePending")
         return False
     pod = api.call("GET", f"/api/v1/namespaces/{about['namespace']}/pods/{about['name'].partition('-')[2]}")
-    return pod["metadata"]["creationTimestamp"] >= waiting[0]["lastTransitionTime"]
+    return pod["metadata"]["creationTimestamp"] >= waiting["lastTransitionTime"]
 
 
 def tend(api, node, claim, volumes, classes):
@@ -154,9 +164,8 @@ def tend(api, node, claim, volumes, classes):
             api.call("POST", PERSISTENT, volume(name, claim, storage_class, node))
     elif name in volumes and size(wanted) > SIZE_MAX:
         # The condition that external-resizer sets.
-        fault = {"type": "ControllerResizeError", "status": "True", "message": f"no storage has {wanted}"}
-        if not claim["status"].get("conditions"):
-            api.merge(path, {"status": {"conditions": [fault]}})
+        if not condition(claim, "ControllerResizeError"):
+            add_condition(api, claim, path, type="ControllerResizeError", message=f"no storage has {wanted}")
     elif name in volumes and size(wanted) > size(claim["status"]["capacity"]["storage"]):
         if claim["spec"].get("storageClassName") == "offline" and not has_new_pod(api, claim, path):
             return

@@ -155,6 +155,9 @@ def test_members_that_return_after_a_recovery_take_no_write(operator, namespace,
                 wait_until(lambda: namespace.reasons("zoo").count("OldPodFenced") == 2 and "lostPods" not in zoo.status(), 60, "two events", pause_s=1)
                 time.sleep(3)
             assert not at_old_members
+        if cut == "cut-off":
+            # As a quorum, the old members have committed the expiry of the writer's session.
+            obey(zoo, "acknowledge")
         wait_healed(zoo)
         # Longer than DNS keeps an old address.
         time.sleep(max(0, returned + 35 - time.monotonic()))
