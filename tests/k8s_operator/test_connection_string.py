@@ -105,7 +105,7 @@ def test_a_lost_node_costs_no_client_its_session(operator, namespace, libraries)
     others = {name: command for name, command in libraries.items() if name != "kazoo"}
 
     with ExitStack() as outage, sessions_kept(others, zoo.member_addresses()):
-        outage.enter_context(nodes_lost(node))
+        outage.enter_context(nodes_lost(node, by="unplug"))
         zoo.wait_reason("Ready", "NodeLost")
 
 
@@ -125,7 +125,7 @@ def test_kazoo_loses_a_session_only_if_it_waits_at_the_address_of_the_lost_node(
             stack.callback(client.stop)
         before = {name: client.client_id for name, client in clients.items()}
 
-        with nodes_lost(node):
+        with nodes_lost(node, by="unplug"):
             zoo.wait_reason("Ready", "NodeLost")
             wait_until(lambda: all(client.connected for client in clients.values()), 60, "all clients have a session", pause_s=0.5)
             expired = {name for name, client in clients.items() if client.client_id != before[name]}
