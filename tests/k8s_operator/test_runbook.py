@@ -375,6 +375,6 @@ def test_a_user_repairs_the_quorum_without_an_operator(operator, namespace, tmp_
     finally:
         operator.start()
     # A resync comes before a rollout, so a request that still waited would have run by the end of this one.
-    namespace.zk("restart", zoo.name, "--wait")
+    namespace.zk("restart", zoo.name, "--wait", timeout_s=240)
     assert_kept(zoo)
     assert volume.shell("ls -d ../quarantine-*") == quarantine
