@@ -94,17 +94,31 @@ def distribute(images: Images, cluster: Cluster, registry: Registry | None) -> N
             run("kind", "load", "image-archive", f"--name={cluster.context.removeprefix('kind-')}", *archives)
 
 
-def install_operator(cluster: Cluster, archive: Path, named: Registry, values: Path | None) -> None:
-    options = ["--install", "--create-namespace", f"--namespace={chart.NAME}", f"--kube-context={cluster.context}", "--reset-then-reuse-values", "--wait"]
+def check_values(values: Path) -> None:
+    """Finds broken YAML and unknown keys before the build. Other errors may depend on the cluster, or on the values that Helm keeps."""
+    done = subprocess.run([tool("helm"), "template", REPO / "charts" / chart.NAME, f"--values={values}"], capture_output=True, text=True)
+    if "failed to parse" in done.stderr or "specifications of the schema" in done.stderr:
+        raise Failure(f"VALUES={values}: {done.stderr.strip().removeprefix('Error: ')}")
+
+
+def install_operator(cluster: Cluster, archive: Path, named: Registry, values: Path | None, is_first_installation: bool) -> None:
+    options = ["--install", "--create-namespace", f"--namespace={chart.NAME}", f"--kube-context={cluster.context}", "--wait"]
+    # The values of an attempt that has failed may be its cause.
+    options.append("--reset-values" if is_first_installation else "--reset-then-reuse-values")
     # Kept values must not replace the images that were just built.
     options += ["--set=imageRegistry=,image.digest="]
     for value, name in (("image", "zk-operator"), ("serverImage", "zk-server")):
         options += [f"--set={value}.registry={named.host},{value}.repository={named.folder}{name},{value}.tag="]
     if values:
         options.append(f"--values={values}")
+    if is_set("FORCE_CONFLICTS"):
+        options.append("--force-conflicts")
 
-    say("installing the operator")
-    run("helm", "upgrade", chart.NAME, archive, *options)
+    say(f"installing the operator. If that takes more than a minute, `kubectl describe pods -n {chart.NAME}` gives the cause")
+    try:
+        run("helm", "upgrade", chart.NAME, archive, *options)
+    except Failure:
+        raise Failure("Helm has failed. If it names a conflict, someone has edited that object, and `make deploy FORCE_CONFLICTS=1` overwrites the edit") from None
 
 
 def show_ensembles(cluster: Cluster, is_first_installation: bool) -> None:
@@ -112,7 +126,7 @@ def show_ensembles(cluster: Cluster, is_first_installation: bool) -> None:
     # Ensembles outlive `helm uninstall`, so a first installation can find some.
     ensembles = cluster.kubectl("get", "zkensembles", "--all-namespaces", "--ignore-not-found")
     if ensembles:
-        say("If the images are new, the operator now restarts the members. `kubectl zk status` shows the progress")
+        say("If the images are new, the operator now restarts the members. `kubectl zk status -A` shows the progress")
     elif is_first_installation:
         cluster.kubectl("apply", "-f", REPO / EXAMPLE)
     else:
@@ -137,6 +151,8 @@ def deploy(registry: Registry | None, values: Path | None) -> None:
     cluster, architectures = checked_cluster(registry)
     if registry:
         registry.check()
+    if values:
+        check_values(values)
     is_first_installation = not cluster.has_had_operator()
 
     say(f"deploying to the context {cluster.context}")
@@ -145,7 +161,7 @@ def deploy(registry: Registry | None, values: Path | None) -> None:
     with tempfile.TemporaryDirectory() as scratch:
         images = (in_container if has_container else on_this_machine)(architectures, optimised, named, Path(scratch))
         distribute(images, cluster, registry)
-        install_operator(cluster, chart.archive(named, images.tag, Path(scratch)), named, values)
+        install_operator(cluster, chart.archive(named, images.tag, Path(scratch)), named, values, is_first_installation)
 
     show_ensembles(cluster, is_first_installation)
     if not optimised:

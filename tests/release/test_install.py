@@ -105,12 +105,18 @@ def test_deploy_to_kind_takes_the_programs_of_quickstart_and_creates_zoo_only_on
     """Fault: it compiled for half an hour, built Helm, and each upgrade brought a deleted `zoo` back."""
     cache = tmp_path / "cache"
     call("kind", "create", "cluster")
-    (tmp_path / "values.yaml").write_text("logFormat: no such format\n")
-    assert "logFormat" in make("deploy", f"VALUES={tmp_path}/values.yaml", succeeds=False, ZKE_CACHE=str(cache))
+    (tmp_path / "values.yaml").write_text("replica: 1\n")
+    refusal = make("deploy", f"VALUES={tmp_path}/values.yaml", succeeds=False, ZKE_CACHE=str(cache))
+    assert "'replica' not allowed" in refusal and "writing the images" not in refusal
 
+    # An attempt that fails counts as no installation, and leaves no value.
+    pending = ("--set=nodeSelector.pool=none", "--wait", "--timeout=1s")
+    call("helm", "install", "zk-operator", REPO / "charts/zk-operator", "--create-namespace", "--namespace=zk-operator", *pending, succeeds=False)
     assert re.search(r"^zoo +True +3 ", make("deploy", ZKE_CACHE=str(cache)), re.M)
     assert [tool.name.partition("-")[0] for tool in cache.iterdir()] == ["sysroot"]
 
     kubectl("delete", "zke/zoo")
-    make("deploy", ZKE_CACHE=str(cache))
+    kubectl("patch", "clusterrole", "zk-operator", "--type=json", "--patch", '[{"op": "remove", "path": "/rules/0"}]')
+    assert "FORCE_CONFLICTS=1" in make("deploy", succeeds=False, ZKE_CACHE=str(cache))
+    make("deploy", "FORCE_CONFLICTS=1", ZKE_CACHE=str(cache))
     assert kubectl("get", "zke", "--all-namespaces", "--output=name") == ""
