@@ -132,5 +132,4 @@ def test_kazoo_loses_a_session_only_if_it_waits_at_the_address_of_the_lost_node(
 
     waited = {record.name for record in caplog.records if "socket connection error" in record.getMessage() and "refused" not in record.getMessage()}
     print(f"of {KAZOO_CLIENTS} clients, {len(waited)} waited at the silent address, and {len(expired)} lost their session")
-    print({record.getMessage() for record in caplog.records})
     assert expired <= waited

@@ -2,6 +2,7 @@
 
 import pytest
 from zkharness.kubernetes import machine
+from zkharness.operators import READS_VOLUMES
 from zkharness.resources import ZkEnsemble
 from zkharness.servers import wait_until
 from zkharness.volumes import Volume
@@ -66,6 +67,7 @@ def test_volumes_for_logs_that_cannot_grow_are_told_of_for_as_long_as_they_canno
     assert capacities(namespace) == {"data-zoo-0": "128Mi", "log-zoo-0": "128Mi"}
 
 
+@READS_VOLUMES
 def test_a_node_whose_disk_is_nearly_full_evicts_its_member_which_comes_back_when_there_is_room(operator, namespace):
     """Risk: a pod that was evicted is there and runs nothing."""
     zoo = ZkEnsemble(namespace).apply().wait_rolled_out()
