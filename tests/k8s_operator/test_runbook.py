@@ -298,9 +298,9 @@ def an_operator_lacks_a_permission(site):
         release.put(CHART)
         rules = [rule | {"verbs": [verb for verb in rule["verbs"] if verb != "watch"]} for rule in namespace.get("role", "zk-operator")["rules"]]
         namespace.kubectl("patch", "role", "zk-operator", "-p", json.dumps({"rules": rules}))
-        (before,) = namespace.list("pods")
+        before = set(namespace.list("pods"))
         page.run("PassesStuck", "rollout restart")
-        until(lambda: before not in namespace.list("pods"), "the old pod is gone")
+        until(lambda: before.isdisjoint(namespace.list("pods")), "the old pods are gone")
         until(lambda: "forbidden" in release.log(), "the operator tries to watch")
         page.expect("WatchNotCurrent", "grep", "forbidden")
         page.expect("WatchNotCurrent", "can-i", "no", code=1, RESOURCE="pods")
