@@ -14,8 +14,10 @@ use tracing::{info, warn};
 const MISSING_FOR: Duration = Duration::from_secs(60);
 /// The most permissions that are remembered.
 const PERMISSIONS_MAX: usize = 256;
-/// The operator works without these resources. A Role cannot grant the first four, and the condition of the certificates
-/// reports the others where an ensemble needs them.
+/// A refusal for one of these resources is not reported as a missing permission.
+///
+/// The first four are cluster-scoped, so the Role of an operator with `watchNamespaces` cannot grant them. The last two are
+/// cert-manager's. If an ensemble needs them, its condition about certificates reports the refusal.
 const OPTIONAL_RESOURCES: [&str; 6] =
     ["nodes", "persistentvolumes", "storageclasses", "namespaces", "certificates", "certificaterequests"];
 

@@ -1,9 +1,12 @@
-//! The connection string with all members.
+//! Builds the connection string that the ensemble's status and each `ZkNode` publish for clients.
 //!
-//! It names each member by its own Service, whose address outlives the pod. The name of a pod is worse: DNS keeps the address of
-//! a deleted pod for some time, and kazoo waits there until its session has expired. go-zookeeper resolves names only once. So
-//! the name of the pod stands only for a member whose Service is missing, or is not in the certificate. If the certificate
-//! lacks the pod too, the Service of the ensemble stands for all members.
+//! With TLS, clients verify the host name, so the string should have only names that the certificate covers. The choices are, best
+//! first:
+//!
+//! 1. The member's own Service. Its address stays the same when the pod is replaced.
+//! 2. The member's pod. After a restart, DNS keeps its old address for some time, and kazoo waits there until its session has
+//!    expired. go-zookeeper resolves names only once, so it never finds the new pod.
+//! 3. The Service of the whole ensemble, in place of the list. A client then cannot choose another member by itself.
 
 use std::collections::BTreeSet;
 
@@ -45,7 +48,7 @@ impl ClientHosts {
         }
     }
 
-    /// The choice that the ensemble's status shows.
+    /// Reads the choice back from the ensemble's status, so that a `ZkNode` gives its application the same hosts.
     pub(crate) fn published(ensemble: &ZkEnsemble, all: Vec<MemberId>) -> Self {
         let published = ensemble.status.as_ref().and_then(|status| status.connection_string.as_deref());
         let is_published =

@@ -1,5 +1,7 @@
-//! Gives the status page its ensembles in a replica that waits for the lease. Such a replica has no watches, and
-//! `kubectl port-forward` may choose it.
+//! Lists the ensembles for the status page of a standby replica.
+//!
+//! Only the replica that holds the leader election's lease watches the ensembles. But `kubectl port-forward` may choose any
+//! replica, so a standby asks the API server when someone opens the page.
 
 use std::fmt;
 use std::time::{Duration, Instant};

@@ -1,4 +1,7 @@
 //! Tracks the host names of the certificate that the members show to clients.
+//!
+//! The connection string may name a member's Service only if the certificate covers that name. A renewed Secret reaches the pods
+//! later than the operator, so a new name counts only after a delay. Before that, clients would fail to verify it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};

@@ -1,4 +1,7 @@
-//! Finds the storage classes in the spec that give no volume, so that a typing error costs no member its volume.
+//! Finds the storage classes that the spec names and the cluster does not have.
+//!
+//! To change a member's class, the operator deletes its PVC and lets it resync onto a new one. With a mistyped class, the new PVC
+//! would never bind, and a healthy volume would be gone. So the operator checks the class first.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -12,7 +15,7 @@ use super::Cluster;
 use super::claims::class;
 use super::seen::Seen;
 
-/// How long a result is used. The search can list all PersistentVolumes of the cluster.
+/// How long a result is cached. A search can list all PersistentVolumes, which is too costly for each reconcile.
 const VALID: Duration = Duration::from_secs(10);
 
 /// The result of the last search.
@@ -24,8 +27,9 @@ pub(super) struct ClassSearch {
 }
 
 impl Cluster {
-    /// The classes of the spec that no bound claim of the ensemble has, and that the cluster does not know. If the operator may
-    /// not read classes, it takes each to exist.
+    /// The classes of the spec that the cluster does not have. A class that a bound PVC of the ensemble uses needs no check.
+    ///
+    /// A class counts as present if the operator cannot read it. Otherwise an operator with only a Role could never change one.
     pub(super) async fn missing_classes(
         &self,
         ensemble: &ZkEnsemble,
