@@ -121,21 +121,11 @@ def install_operator(cluster: Cluster, archive: Path, named: Registry, values: P
         raise Failure("Helm has failed. If it names a conflict, someone has edited that object, and `make deploy FORCE_CONFLICTS=1` overwrites the edit") from None
 
 
-def show_ensembles(cluster: Cluster, is_first_installation: bool) -> None:
-    """Creates `zoo` in a cluster that is new to the operator, and waits for `zoo` if it exists."""
-    # Ensembles outlive `helm uninstall`, so a first installation can find some.
-    ensembles = cluster.kubectl("get", "zkensembles", "--all-namespaces", "--ignore-not-found")
-    if ensembles:
-        say("If the images are new, the operator now restarts the members. `kubectl zk status -A` shows the progress")
-    elif is_first_installation:
-        cluster.kubectl("apply", "-f", REPO / EXAMPLE)
-    else:
-        say(f"The cluster has no ensemble. To create one, run: kubectl apply -f {EXAMPLE}")
+def list_ensembles(cluster: Cluster) -> str:
+    return cluster.kubectl("get", "zkensembles", "--all-namespaces", "--ignore-not-found")
 
-    if not cluster.kubectl("get", ENSEMBLE, "--ignore-not-found"):
-        print(ensembles, end="")
-        return
 
+def wait_for_example(cluster: Cluster) -> None:
     say(f"waiting for {ENSEMBLE}")
     try:
         cluster.kubectl("wait", "--for=condition=Ready", "--timeout=5m", ENSEMBLE)
@@ -163,6 +153,17 @@ def deploy(registry: Registry | None, values: Path | None) -> None:
         distribute(images, cluster, registry)
         install_operator(cluster, chart.archive(named, images.tag, Path(scratch)), named, values, is_first_installation)
 
-    show_ensembles(cluster, is_first_installation)
+    # Ensembles outlive `helm uninstall`, so a first installation can find some.
+    if list_ensembles(cluster):
+        say("If the images are new, the operator now restarts the members. `kubectl zk status -A` shows the progress")
+    elif is_first_installation:
+        cluster.kubectl("apply", "-f", REPO / EXAMPLE)
+    else:
+        say(f"The cluster has no ensemble. To create one, run: kubectl apply -f {EXAMPLE}")
+
+    if cluster.kubectl("get", ENSEMBLE, "--ignore-not-found"):
+        wait_for_example(cluster)
+    else:
+        print(list_ensembles(cluster), end="")
     if not optimised:
         say("These programs are not optimised, so do not measure their speed. `make deploy RELEASE=1` builds optimised ones")

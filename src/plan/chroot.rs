@@ -8,7 +8,7 @@ use zk_core::config::DigestAlgorithm;
 use zk_crd::{ConditionExt as _, Tenant, ZkEnsemble, ZkNode, ZkNodeStatus};
 use zk_member_api::{ChrootState, Claimant, Limits};
 
-use super::layout::{Layout, POD_SECURE_PORT};
+use super::layout::{Layout, POD_CLIENT_PORT, POD_SECURE_PORT};
 use crate::connection::ClientHosts;
 use crate::membership::Membership;
 use crate::template::secrets::client_tls;
@@ -187,7 +187,7 @@ pub fn connection(node: &ZkNode, ensemble: &ZkEnsemble) -> BTreeMap<String, Stri
     let members = |secure| hosts.connection_string(ensemble, &layout, secure);
     let mut data = BTreeMap::from([("ZOOKEEPER_CHROOT".to_owned(), path.clone())]);
     for (key, plain, secure) in [
-        (CONNECTION_KEY, format!("{service}:2181"), format!("{service}:{POD_SECURE_PORT}")),
+        (CONNECTION_KEY, format!("{service}:{POD_CLIENT_PORT}"), format!("{service}:{POD_SECURE_PORT}")),
         (MEMBERS_KEY, members(false), members(true)),
     ] {
         data.extend([(key.to_owned(), format!("{plain}{path}")), (format!("{key}_HOSTS"), plain)]);

@@ -12,13 +12,11 @@ use std::collections::BTreeSet;
 
 use zk_crd::ZkEnsemble;
 
-use crate::layout::{Address, Layout, POD_SECURE_PORT};
+use crate::layout::{Address, Layout, POD_CLIENT_PORT, POD_SECURE_PORT};
 use crate::membership::MemberId;
 use crate::observation::observed::Observed;
 use crate::template::certificates::{member_service, service_names};
 use crate::template::secrets::client_tls;
-
-const SERVICE_PLAIN_PORT: u16 = 2181;
 
 /// The hosts that the connection string names.
 #[derive(Debug, PartialEq, Eq)]
@@ -68,7 +66,7 @@ impl ClientHosts {
     pub(crate) fn connection_string(&self, ensemble: &ZkEnsemble, layout: &Layout, secure: bool) -> String {
         match self {
             Self::EnsembleService(host) => {
-                format!("{host}:{}", if secure { POD_SECURE_PORT } else { SERVICE_PLAIN_PORT })
+                format!("{host}:{}", if secure { POD_SECURE_PORT } else { POD_CLIENT_PORT })
             }
             Self::Members { all, with_service } => {
                 let server = |id: &MemberId| {

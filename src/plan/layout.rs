@@ -58,7 +58,9 @@ pub const MAX_BASE_PORT: u16 = u16::MAX - 5 * BLOCK;
 /// `dataDir` of a pod. It is a directory below the volume's root, because a new file system has entries of its own
 /// there.
 pub(crate) const POD_DATA_DIR: &str = "/var/lib/zookeeper/data";
-/// Port of a pod for clients with TLS.
+/// Port of a pod and of its Services for clients without TLS.
+pub(crate) const POD_CLIENT_PORT: u16 = 2181;
+/// Port of a pod and of its Services for clients with TLS.
 pub(crate) const POD_SECURE_PORT: u16 = 2281;
 /// Admin port of a pod.
 pub const POD_ADMIN_PORT: u16 = 8080;
@@ -183,7 +185,7 @@ impl Layout {
                 Address {
                     host: format!("{pod}.{name}-headless.{namespace}.svc.{domain}"),
                     client_bind: "0.0.0.0".to_owned(),
-                    client_port: 2181,
+                    client_port: POD_CLIENT_PORT,
                     admin_port: POD_ADMIN_PORT,
                     quorum_port: 2888,
                     election_port: 3888,

@@ -1,7 +1,6 @@
 """Who may see the operator's metrics and its status page, and what the operator does without a permission."""
 
 import json
-import re
 from urllib.error import HTTPError
 
 import pytest
@@ -43,7 +42,7 @@ def test_only_users_who_may_get_them_see_metrics_and_page(crd, namespace, role, 
         operator.stop()
 
 
-@pytest.mark.parametrize("resource, verb", [("secrets", "get"), ("statefulsets", "patch")], ids=["to-observe", "to-act"])
+@pytest.mark.parametrize("resource, verb", [("secrets", "get"), ("statefulsets", "patch"), ("pods/eviction", "create")], ids=["to-observe", "to-act", "to-restart"])
 def test_the_status_names_a_missing_permission_until_the_role_has_it(operator, namespace, resource, verb):
     operator.expects_refusals = True
     zoo = ZkEnsemble(namespace, replicas=1).apply().wait_rolled_out()
@@ -54,9 +53,10 @@ def test_the_status_names_a_missing_permission_until_the_role_has_it(operator, n
 
     set_rules([rule | {"verbs": sorted(set(rule["verbs"]) - {verb})} if resource in rule["resources"] else rule for rule in role["rules"]])
     zoo.apply(config={"tickTime": "1999"})
-    named = re.compile(f'{verb} (resource ")?{resource}')
-    wait_until(lambda: named.search(zoo.status().get("refusal", "")), 60, "the status names the verb", pause_s=0.5)
-    assert named.search(namespace.zk("status", "zoo")) and operator.refusals()
+    advice = f"the operator may not {verb} {resource} in namespace {namespace.name}: add that to its role"
+    wait_until(lambda: advice in zoo.status().get("refusal", ""), 60, "the status names the verb", pause_s=0.5)
+    assert f"Refused: {advice}" in namespace.zk("status", "zoo") and operator.refusals()
+    assert "PermissionMissing" in namespace.reasons("zoo")
 
     set_rules(role["rules"])
     zoo.wait_rolled_out()

@@ -68,6 +68,11 @@ fn a_class_that_gives_no_volume_is_named() {
     (volume.capacity, volume.class) = (0, Some("fxied".to_owned()));
     let problems = fake.pass().status.problems;
     assert!(problems[0].detail.contains("no volume of the storage class fxied"), "{problems:?}");
+
+    fake.ensemble.spec.storage.storage_class_name = Some("fxied".to_owned());
+    (fake.disks.missing_class, fake.disks.classes_are_readable) = (Some("fxied".to_owned()), true);
+    let problems = fake.pass().status.problems;
+    assert!(problems[0].detail.contains("The cluster has no storage class fxied"), "{problems:?}");
 }
 
 /// Fault: the status named no command for a change of class that the grown data held up.

@@ -102,6 +102,10 @@ impl Cluster {
         self.missing_permissions.describe(namespace, Instant::now())
     }
 
+    pub(super) async fn tell_missing_permission(&self, ensemble: &ZkEnsemble, note: &str) {
+        self.tell(ensemble, Event { warning: true, reason: "PermissionMissing", note, pod: None }).await;
+    }
+
     async fn observe_and_act(&self, ensemble: &ZkEnsemble, memory: &mut Memory) -> Result<PassResult, Error> {
         let now = Timestamp::now();
         let mut ensemble = self.with_last_status(ensemble, memory, now).await?;
@@ -130,17 +134,7 @@ impl Cluster {
             }
         };
         let acted = owned.and(acted);
-        let why = match &acted {
-            Ok(why) => why.clone().or_else(|| self.missing_permission(&ensemble)),
-            Err(error) => Some(error.to_string()),
-        };
-        let taken = |error: &Error| error.tell_taken(&mut plan.status, ensemble.status.as_ref());
-        if let Some(why) = &why
-            && !acted.as_ref().err().is_some_and(taken)
-        {
-            plan.status.explain(ConditionType::Progressing, why);
-            plan.status.refusal = Some(why.clone());
-        }
+        let has_refusal = self.report_refusal(&ensemble, &acted, &mut plan.status).await;
         plan.status.set_stalled(ensemble.status.as_ref(), Time(now));
         self.run_agents(&blueprint(&ensemble, &plan, &seen), &seen, &mut memory.deployed, &mut plan.status)
             .await;
@@ -148,7 +142,7 @@ impl Cluster {
             namespace = ensemble.metadata.namespace,
             ensemble = ensemble.name(),
             summary = plan.summary,
-            waits = why,
+            waits = plan.status.refusal,
             "pass"
         );
         kinds::complete(&mut plan.status, ensemble.status.as_ref(), now);
@@ -159,10 +153,41 @@ impl Cluster {
         memory.status = Some(plan.status.clone());
         let published = self.publish(&ensemble, &plan.status, &mut memory.published).await;
         let failure = acted.err().or(published.err());
-        let again = pause(&ensemble, &plan, why.is_some(), now);
+        let again = pause(&ensemble, &plan, has_refusal, now);
         let facts = seen.observed.members.into_iter().map(|(id, member)| (id, member.facts)).collect();
         let idle = again == STEADY && ensemble.status.is_some_and(|before| before.zxid == plan.status.zxid);
         Ok(PassResult { status: plan.status, facts, steps, again, idle, failure })
+    }
+
+    /// Writes into `status` why the pass could not carry out its plan. Returns false if it could.
+    async fn report_refusal(
+        &self,
+        ensemble: &ZkEnsemble,
+        acted: &Result<Option<String>, Error>,
+        status: &mut ZkEnsembleStatus,
+    ) -> bool {
+        if acted.as_ref().is_err_and(|error| error.tell_taken(status, ensemble.status.as_ref())) {
+            return true;
+        }
+
+        // Only a person can grant a permission. So it gets a warning and a line of its own, and is no part of the progress.
+        if let Some(missing) = self.missing_permission(ensemble) {
+            let reported = ensemble.status.as_ref().and_then(|last| last.refusal.as_ref());
+            if reported != Some(&missing) {
+                self.tell_missing_permission(ensemble, &missing).await;
+            }
+            status.refusal = Some(missing);
+            return true;
+        }
+
+        let why = match acted {
+            Ok(None) => return false,
+            Ok(Some(why)) => why.clone(),
+            Err(error) => error.to_string(),
+        };
+        status.explain(ConditionType::Progressing, &why);
+        status.refusal = Some(why);
+        true
     }
 
     /// `ensemble` with the status of the last pass, or with the hints of an earlier resource of its name.

@@ -109,6 +109,7 @@ impl Cluster {
             return Ok(());
         }
 
+        self.tell_missing_permission(ensemble, &why).await;
         status.refusal = Some(why);
         self.write_status(ensemble, Published { status, at: Instant::now(), renewed }, last).await
     }

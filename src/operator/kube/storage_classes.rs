@@ -1,7 +1,8 @@
 //! Finds the storage classes that the spec names and the cluster does not have.
 //!
 //! To change a member's class, the operator deletes its PVC and lets it resync onto a new one. With a mistyped class, the new PVC
-//! would never bind, and a healthy volume would be gone. So the operator checks the class first.
+//! would never bind, and a healthy volume would be gone. So the operator checks the class first. For a new ensemble, the
+//! check tells the user why its PVCs do not bind.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -44,14 +45,12 @@ impl Cluster {
             .filter(|claim| claim.spec.as_ref().is_some_and(|spec| spec.volume_name.is_some()))
             .filter_map(class)
             .collect();
-        // A new ensemble has nothing to lose. The empty name asks for a volume without a class.
+        // The empty name asks for a volume without a class.
         let wanted: BTreeSet<String> = storage
             .storage_class_name
             .iter()
             .chain(log_class)
-            .filter(|name| {
-                seen.observed.membership.is_some() && !name.is_empty() && !in_use.contains(name.as_str())
-            })
+            .filter(|name| !name.is_empty() && !in_use.contains(name.as_str()))
             .cloned()
             .collect();
 

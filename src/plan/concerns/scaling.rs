@@ -209,10 +209,11 @@ impl Scaling<'_> {
         }
 
         let cause = match guest.observed.map(|member| &member.process) {
-            Some(Process::Failed { detail }) => format!("it does not run: {detail}"),
-            _ => guest.lacks().unwrap_or_default().to_owned(),
+            Some(Process::Failed { detail }) => format!(": it does not run: {detail}"),
+            _ if guest.standing == Standing::Silent => String::new(),
+            _ => guest.lacks().map(|cause| format!(": {cause}")).unwrap_or_default(),
         };
-        Turn::Await(format!("{} was started and has yet to answer: {cause}", scene.pod(id)))
+        Turn::Await(format!("{} was started and has yet to answer{cause}", scene.pod(id)))
     }
 
     /// Gives votes to the observers that should vote.

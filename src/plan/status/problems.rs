@@ -193,6 +193,9 @@ fn unbound(scene: &Scene<'_>, id: MemberId) -> Option<String> {
     let claim = scene.observed.volumes_of(id).find(|volume| volume.capacity == 0)?;
     let size = zk_crd::in_words(claim.requested);
     Some(match &claim.class {
+        Some(class) if scene.observed.volume_limits.missing_classes.contains(class) => {
+            format!("The cluster has no storage class {class}: correct spec.storage, or create that class. ")
+        }
         Some(class) => format!(
             "Its claim has no volume of the storage class {class} yet: check that the class exists and can give {size}. "
         ),

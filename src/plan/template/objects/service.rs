@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use zk_crd::{IpFamilies, IpFamilyPolicy, MEMBER_ID, ZkEnsemble};
 
 use super::{Blueprint, Manifest, labels};
-use crate::layout::{POD_ADMIN_PORT, POD_SECURE_PORT};
+use crate::layout::{POD_ADMIN_PORT, POD_CLIENT_PORT, POD_SECURE_PORT};
 use crate::membership::{MemberId, Membership};
 use crate::template::certificates::member_service;
 use crate::template::secrets::client_tls;
@@ -17,7 +17,7 @@ use crate::template::secrets::client_tls;
 /// The name and number of a port. Probes and monitors use the name.
 type Port = (&'static str, u16);
 
-const CLIENT: Port = ("client", 2181);
+const CLIENT: Port = ("client", POD_CLIENT_PORT);
 pub(super) const QUORUM: Port = ("quorum", 2888);
 pub(super) const ELECTION: Port = ("election", 3888);
 const SECURE_CLIENT: Port = ("secure-client", POD_SECURE_PORT);
