@@ -408,7 +408,7 @@ bitnami_logins() {
 bitnami_settings() {
   local name key
   settings=([clientPort]=2181 [tickTime]=2000 [initLimit]=10 [syncLimit]=5 [maxSessionTimeout]=40000 [electionPortBindRetry]=0
-    [4lw.commands.whitelist]="srvr, mntr" [admin.enableServer]=false [admin.serverAddress]=127.0.0.1)
+    [4lw.commands.whitelist]="srvr, mntr" [admin.enableServer]=true [admin.serverAddress]=127.0.0.1)
   follow_official
   follow_rows "${BITNAMI[@]}"
   bitnami_members

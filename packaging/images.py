@@ -31,6 +31,8 @@ LINKS = {
     "opt/bitnami/zookeeper/conf": "../../../conf",
     "etc/confluent/docker/run": "/docker-entrypoint.sh",
 }
+# Probes for the official image name its folder, which has the version in its name.
+OFFICIAL_VERSIONS = (*(f"3.9.{patch}" for patch in range(8)), "3.10.0")
 WRITABLE = ("/conf", "/bitnami/zookeeper", "/var/lib/zookeeper", "/var/lib/zookeeper/data", "/var/lib/zookeeper/log", *VOLUMES)
 
 
@@ -97,9 +99,10 @@ def server(programs: Path, root: Sysroot) -> Image:
     image.environment.append("KRB5RCACHEDIR=/dev/shm")
     shell(image, root)
     image.copy(HERE / "bin", "usr/bin")
+    image.copy(HERE / "confluent", "usr/bin")
     image.add("docker-entrypoint.sh", (HERE / "docker-entrypoint.sh").read_bytes(), 0o755)
     image.add("opt/bitnami/scripts/zookeeper/healthcheck.sh", (HERE / "healthcheck.sh").read_bytes(), 0o755)
-    image.links |= LINKS | {f"apache-zookeeper-3.9.{patch}-bin": "usr" for patch in range(7)}
+    image.links |= LINKS | {f"apache-zookeeper-{version}-bin": "usr" for version in OFFICIAL_VERSIONS}
     for path in ("etc/zookeeper/zoo.cfg", "usr/share/doc/zkensemble/standalone.cfg"):
         image.copy(REPO / "examples/standalone.cfg", path)
     # Group 0 has the rights of the owner: a container whose user id the platform chose, as OpenShift does, is in that group.

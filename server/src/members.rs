@@ -34,6 +34,7 @@ pub struct Members {
     known: watch::Sender<Option<Configurations>>,
     /// The address of the client port.
     client: Mutex<Option<HostPort>>,
+    secure_client: Mutex<Option<HostPort>>,
     /// The configuration in the last notification of a voter.
     announced: Mutex<Option<Bytes>>,
     /// The other end of each open connection between election ports.
@@ -48,6 +49,7 @@ impl Members {
             home: config.home.clone(),
             given_ids: config.ensemble_ids.clone(),
             client: Mutex::new(config.client.address.clone()),
+            secure_client: Mutex::new(config.protection.secure_client_port.clone()),
             ..Self::bare(config.my_id)
         };
         config.peer.membership.clone().into_iter().for_each(|known| members.set(known));
@@ -56,8 +58,20 @@ impl Members {
 
     /// A member without a configuration.
     pub fn bare(my_id: ServerId) -> Self {
-        let (initial_line, home, given_ids, is_copy, known, client, announced, seen_at) = Default::default();
-        Self { my_id, initial_line, home, given_ids, is_copy, known, client, announced, seen_at }
+        let (initial_line, home, given_ids, is_copy, known, client, secure_client, announced, seen_at) =
+            Default::default();
+        Self {
+            my_id,
+            initial_line,
+            home,
+            given_ids,
+            is_copy,
+            known,
+            client,
+            secure_client,
+            announced,
+            seen_at,
+        }
     }
 
     /// Replaces the known configurations. No host of a copied configuration gets past this point.
@@ -160,7 +174,16 @@ impl Members {
     }
 
     /// Sets the address of the client port.
-    pub fn set_client_address(&self, address: HostPort) {
-        *self.client.lock() = Some(address);
+    pub fn set_client_address(&self, address: Option<HostPort>) {
+        *self.client.lock() = address;
+    }
+
+    /// The address of the secure client port; `None` without one.
+    pub fn secure_client_address(&self) -> Option<HostPort> {
+        self.secure_client.lock().clone()
+    }
+
+    pub fn set_secure_client_address(&self, address: Option<HostPort>) {
+        *self.secure_client.lock() = address;
     }
 }

@@ -67,6 +67,7 @@ def test_variables_and_probes_of_the_official_image_work(engine):
         "curl -sf http://localhost:9090/commands/ruok",
         "bash -c '</dev/tcp/localhost/2181'",
         "/apache-zookeeper-3.9.4-bin/bin/zkCli.sh ls /",
+        "/apache-zookeeper-3.10.0-bin/bin/zkServer.sh status",
         "zkCleanup.sh -n 3",
         "zkTxnLogToolkit.sh --dump /datalog/version-2/log.100000001",
     ):

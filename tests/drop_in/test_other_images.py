@@ -120,6 +120,23 @@ def test_a_single_server_of_bitnami_with_tls_has_no_plain_port(engine, secrets):
 
 
 @pytest.mark.full
+def test_the_health_check_of_signoz_for_bitnamis_image_passes(engine: Engine) -> None:
+    """Fault: the admin port was off, so Compose never started the services that depend on this one."""
+    one = Container(engine, user="0:0", ZOO_SERVER_ID="1", ALLOW_ANONYMOUS_LOGIN="yes")
+    one.until("curl -s -m 2 http://localhost:8080/commands/ruok | grep error | grep null")
+    assert one.exec("nc -z zoo1 8080") is None, "only callers in the container may reach it"
+
+
+@pytest.mark.full
+def test_the_health_checks_for_confluents_image_pass_only_while_a_server_answers(engine: Engine) -> None:
+    one = Container(engine, mounts=engine.volumes("zoo1", *CONFLUENT), ZOOKEEPER_CLIENT_PORT="2181")
+    one.until("cub zk-ready localhost:2181 30 && echo healthy")
+    assert "[zookeeper]" in one.exec("zookeeper-shell localhost:2181 ls /")
+    for unhealthy in ("cub zk-ready localhost:2182 1", "cub kafka-ready 1 30", "zookeeper-shell localhost:2181 ls /absent"):
+        assert one.exec(unhealthy) is None, unhealthy
+
+
+@pytest.mark.full
 def test_confluents_variables_form_an_ensemble_with_logins_and_tls(engine, secrets):
     stores = {"KEYSTORE_LOCATION": "/secrets/zoo.jks", "KEYSTORE_PASSWORD": PASSWORD, "TRUSTSTORE_LOCATION": "/secrets/trust.p12", "TRUSTSTORE_PASSWORD": PASSWORD}
     variables = {f"ZOOKEEPER_SSL_{side}{name}": value for side in ("", "QUORUM_") for name, value in stores.items()} | {

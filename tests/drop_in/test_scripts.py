@@ -50,6 +50,9 @@ def test_a_server_is_started_asked_restarted_and_stopped(home):
     assert f"already running as process {first}" in home.run("zkServer.sh", "start", code=1)
     assert f"Client port found: {home.port}. Client address: localhost. Client SSL: false.\nMode: standalone\n" in home.run("zkServer.sh", "status")
     home.run("zkCli.sh", "-server", home.address, "create", "/a", "kept")
+    # Fault: scripts that take the last line but one got no answer, because the prompts of Java's client were missing.
+    piped = home.run("zkCli.sh", "-server", home.address, stdin="get /a\n").splitlines()
+    assert piped[-2:] == [f"[zk: {home.address}(CONNECTED) 0] kept", f"[zk: {home.address}(CONNECTED) 1] "]
     (output,) = home.path.glob("logs/*.out")
     before = output.read_text()
     home.start("restart")
@@ -57,7 +60,7 @@ def test_a_server_is_started_asked_restarted_and_stopped(home):
     assert home.pid_file.read_text() != first and "kept" in home.run("zkCli.sh", "-server", home.address, "get", "/a")
     assert "STOPPED" in home.run("zkServer.sh", "stop") and not listens(home.port) and not home.pid_file.exists()
     assert "no zookeeper to stop" in home.run("zkServer.sh", "stop")
-    assert home.run("zkServer.sh", "version").startswith("Apache ZooKeeper, version 3.9.")
+    assert home.run("zkServer.sh", "version").startswith("Apache ZooKeeper, version 3.10.")
     assert "zk-server start --config /other/z.cfg >> " in home.run("zkServer.sh", "print-cmd", "/other/z.cfg")
 
 

@@ -95,3 +95,15 @@ def test_the_api_server_says_what_is_wrong_with_a_service(crd, namespace):
     for service in (balancer, {"perMember": balancer}):
         with pytest.raises(AssertionError, match="loadBalancerSourceRanges: .*must be networks such as"):
             ZkEnsemble(namespace, service=service).apply()
+
+
+def test_zk_cli_finds_the_members_by_the_srv_records_of_the_headless_service(operator, namespace):
+    ZkEnsemble(namespace, replicas=1).apply().wait_rolled_out()
+
+    def listed(name):
+        return namespace.kubectl("exec", "zoo-0", "--", "sh", "-c", f"zk-cli -server dns-srv://{name}/zookeeper ls / 2>&1; echo exit $?")
+
+    # The second name needs the search domains of the pod.
+    for name in (f"_client._tcp.zoo-headless.{namespace.name}.svc.cluster.local", "_client._tcp.zoo-headless"):
+        assert listed(name).strip().endswith("[config, quota]\nexit 0")
+    assert listed(f"_absent._tcp.zoo-headless.{namespace.name}.svc.cluster.local.").strip().endswith("that name has no SRV records\nexit 1")

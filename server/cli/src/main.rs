@@ -59,7 +59,15 @@ fn run(mut options: Options) -> u8 {
         // A closed standard output is noticed at the first result.
         let _ = writeln!(io::stdout(), "Connecting to {}", options.address);
     }
-    let mut shell = Shell::new(options);
+    let servers = match options.servers.servers() {
+        Ok(servers) => servers,
+        Err(fault) => {
+            complain(&fault);
+            return 1;
+        }
+    };
+    let prompts_in_pipe = options.always_prompts && !json;
+    let mut shell = Shell::new(options, servers);
     if let Err(failure) = shell.wait_connected() {
         complain(&failure.to_string());
         return failure.exit_code();
@@ -69,7 +77,7 @@ fn run(mut options: Options) -> u8 {
         shell.events.switch(false);
         return shell.close();
     }
-    if let Err(error) = read_commands(&mut shell, json) {
+    if let Err(error) = read_commands(&mut shell, json, prompts_in_pipe) {
         complain(&format!("standard input: {error}"));
         return 1;
     }
@@ -79,18 +87,25 @@ fn run(mut options: Options) -> u8 {
     shell.close()
 }
 
-fn read_commands(shell: &mut Shell, json: bool) -> io::Result<()> {
+fn read_commands(shell: &mut Shell, json: bool, prompts_in_pipe: bool) -> io::Result<()> {
     if !json {
         let _ = writeln!(io::stdout(), "Welcome to ZooKeeper!");
     }
     if io::stdin().is_terminal() && io::stdout().is_terminal() {
         return prompt::run(shell).map_err(io::Error::other);
     }
-    for line in io::stdin().lock().lines() {
-        shell.run_line(&line?);
-        if shell.ended() {
-            break;
+
+    if prompts_in_pipe {
+        shell.wait_attempted(prompt::FIRST_ATTEMPT);
+    }
+    let mut lines = io::stdin().lock().lines();
+    while !shell.ended() {
+        // Scripts for upstream count on the last prompt, which no command follows.
+        if prompts_in_pipe {
+            let _ = write!(io::stdout(), "{}", shell.prompt()).and_then(|()| io::stdout().flush());
         }
+        let Some(line) = lines.next() else { break };
+        shell.run_line(&line?);
     }
     Ok(())
 }

@@ -3,22 +3,24 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::client::{Security, Servers, Settings};
+use crate::client::{ConnectString, Security, Settings};
 
 pub(crate) const USAGE: &str = "\
 zk-cli [-server host:port[,host:port...][/chroot]] [-timeout ms] [-r] [-waitforconnection] [-client-configuration file]
        [-Dproperty=value] [-o text|json] [command args]
 
-  -server ADDRESS      servers to try in turn, and the node below which everything happens (localhost:2181)
+  -server ADDRESS      servers to try in turn, and the node below which everything happens (localhost:2181).
+                       dns-srv://NAME[/chroot] takes the servers from the SRV records of NAME
   -timeout MS          session timeout to ask for (30000)
   -r                   a server without a leader will do, for reads
   -waitforconnection   end if there is no connection within the timeout, before any command
   -client-configuration FILE  upstream's properties of a client: zookeeper.client.secure=true for TLS, with zookeeper.ssl.trustStore.*,
-                       zookeeper.ssl.keyStore.* and their kin; java.security.auth.login.config, whose section Client logs in,
+                       zookeeper.ssl.keyStore.* and the others of zookeeper.ssl.; java.security.auth.login.config, whose section Client logs in,
                        and java.security.krb5.conf for Kerberos; jute.maxbuffer for answers above 64 MiB
   --config FILE        the same
   -Dproperty=value     one of them. CLIENT_JVMFLAGS in the environment may have them too
   -o, --output json    one line of JSON a command, on standard output
+  --prompts            print a prompt before each command also without a terminal, as zkCli.sh does
   --version            print the version
 
 Without a command it reads commands, one a line. Exit codes: that of the last command: 0 done, 1 not done, 127 no such
@@ -34,12 +36,14 @@ Examples:
 pub(crate) struct Options {
     /// The address as given, for the prompt.
     pub(crate) address: String,
-    pub(crate) servers: Servers,
+    pub(crate) servers: ConnectString,
     /// The settings of the session, without those from `properties`.
     pub(crate) settings: Settings,
     pub(crate) properties: Properties,
     pub(crate) wait: bool,
     pub(crate) json: bool,
+    /// `--prompts`.
+    pub(crate) always_prompts: bool,
     /// The command to run; empty to read commands.
     pub(crate) command: Vec<String>,
 }
@@ -70,6 +74,7 @@ pub(crate) fn parse(arguments: impl Iterator<Item = String>) -> Result<Wanted, S
     let mut address = "localhost:2181".to_owned();
     let (mut timeout, mut read_only) = (Duration::from_secs(30), false);
     let (mut wait, mut json, mut command) = (false, false, Vec::new());
+    let mut always_prompts = false;
     let mut properties = Properties::default();
     while let Some(word) = rest.next() {
         let mut value = || rest.next().ok_or_else(|| format!("no argument found for option {word}"));
@@ -81,6 +86,7 @@ pub(crate) fn parse(arguments: impl Iterator<Item = String>) -> Result<Wanted, S
             "-o" | "--output" => json = parse_output(&value()?)?,
             "-ojson" | "-o=json" | "--output=json" => json = true,
             "--output=text" => json = false,
+            "--prompts" => always_prompts = true,
             "-h" | "-help" | "--help" => return Ok(Wanted::Help),
             "--version" => return Ok(Wanted::Version),
             "-client-configuration" | "--config" => properties.file = Some(value()?.into()),
@@ -94,9 +100,18 @@ pub(crate) fn parse(arguments: impl Iterator<Item = String>) -> Result<Wanted, S
             }
         }
     }
-    let servers = Servers::parse(&address).map_err(|e| format!("-server: {e}"))?;
+    let servers = ConnectString::parse(&address).map_err(|e| format!("-server: {e}"))?;
     let settings = Settings { timeout, read_only, security: Security::default() };
-    Ok(Wanted::Shell(Box::new(Options { address, servers, settings, properties, wait, json, command })))
+    Ok(Wanted::Shell(Box::new(Options {
+        address,
+        servers,
+        settings,
+        properties,
+        wait,
+        json,
+        always_prompts,
+        command,
+    })))
 }
 
 fn parse_timeout(text: &str) -> Result<Duration, String> {

@@ -21,7 +21,7 @@ use crate::shell::{Current, Shell, command_names};
 /// Lines in the history file.
 const HISTORY_LINES: usize = 1000;
 /// How long the first prompt may wait for a connection.
-const FIRST_ATTEMPT: Duration = Duration::from_secs(1);
+pub(crate) const FIRST_ATTEMPT: Duration = Duration::from_secs(1);
 /// The history file in the home directory of the user.
 const HISTORY_FILE: &str = ".zk_cli_history";
 

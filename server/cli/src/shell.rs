@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use crate::client::{Client, Servers, State};
+use crate::client::{Client, ConnectString, Servers, State};
 use crate::commands::{self, COMMANDS, Done};
 use crate::events::Events;
 use crate::failure::Failure;
@@ -40,9 +40,9 @@ pub(crate) struct Shell {
 }
 
 impl Shell {
-    pub(crate) fn new(options: Options) -> Self {
+    pub(crate) fn new(options: Options, servers: Servers) -> Self {
         let events = Events::new(options.json);
-        let client = open(&options, options.servers.clone(), &events);
+        let client = open(&options, servers, &events);
         Self {
             address: options.address.clone(),
             client: Arc::new(Mutex::new(client)),
@@ -189,7 +189,8 @@ impl Shell {
     /// Ends the session, and opens one at `address` or at the same servers.
     fn connect(&mut self, address: Option<&String>) -> Done {
         let address = address.cloned().unwrap_or_else(|| self.address.clone());
-        let servers = Servers::parse(&address).map_err(Failure::Usage)?;
+        let servers =
+            ConnectString::parse(&address).map_err(Failure::Usage)?.servers().map_err(Failure::Other)?;
         self.client().close();
         *self.client.lock() = open(&self.options, servers, &self.events);
         self.address = address;

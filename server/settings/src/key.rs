@@ -43,12 +43,14 @@ pub enum Kind {
     Text,
 }
 
-/// The units that a number may have. Upstream's keys have none, because a Java member would ignore such a value.
+/// The units that a number may have. A key of upstream has them only if a Java member reads them too.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unit {
     None,
     Bytes,
     Milliseconds,
+    /// A duration whose bare number counts hours.
+    Hours,
 }
 
 /// What counts while a key is not set.

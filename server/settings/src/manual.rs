@@ -55,6 +55,7 @@ fn values(kind: Kind) -> String {
                 Unit::None => "number",
                 Unit::Bytes => "size",
                 Unit::Milliseconds => "duration",
+                Unit::Hours => "hours, or a duration",
             };
             let from = if min == INT_MIN { String::new() } else { format!(" from {min}") };
             let to = if max >= INT_MAX { String::new() } else { format!(" up to {max}") };

@@ -62,6 +62,10 @@ const fn millis(name: &'static str, min: i64, max: i64) -> Key {
     Key::new(name, Kind::Number { min, max, raises: false, unit: Unit::Milliseconds })
 }
 
+const fn hours(name: &'static str, min: i64, max: i64) -> Key {
+    Key::new(name, Kind::Number { min, max, raises: false, unit: Unit::Hours })
+}
+
 /// An own key has `if_bad` if a release started in spite of a bad value.
 #[rustfmt::skip]
 pub(crate) const TABLE: &[(Topic, &[Key])] = &[
@@ -125,7 +129,7 @@ pub(crate) const TABLE: &[(Topic, &[Key])] = &[
         number("znode.container.maxPerMinute", 1, 60_000_000).or("10000").bare().spec(Within(1, 60_000_000)),
     ]),
     (Topic::Storage, &[
-        number("autopurge.purgeInterval", ANY, INT).or("0").parsed().reloads("the next purge, which begins at once if you turn purges on").spec(Within(0, 8760)),
+        hours("autopurge.purgeInterval", ANY, INT).or("0").parsed().reloads("the next purge, which begins at once if you turn purges on").spec(Within(0, 8760)),
         at_least("autopurge.snapRetainCount", 3, INT).or("3").parsed().reloads("the next purge").spec(Within(3, 10_000)),
         flag("closeSessionTxn.enabled").or("true").spec(Plain),
         one_of("data.unusable", &["resync", "wait", "exit"]).or("resync")
@@ -214,6 +218,7 @@ pub(crate) const TABLE: &[(Topic, &[Key])] = &[
         flag("client.forceTls").or("false").protects()
             .own("with `true`, `clientPort` takes TLS only"),
         flag("client.portUnification").or("false"),
+        flag("com.sun.net.ssl.checkRevocation").or("false").bare().protects(),
         flag("fips-mode").or("true"),
         number("netty.server.outstandingHandshake.limit", ANY, INT).or("0").reloads(NEW_CONNECTIONS).spec(Within(0, 10_000_000)),
         flag("portUnification").or("false").parsed(),
@@ -223,9 +228,15 @@ pub(crate) const TABLE: &[(Topic, &[Key])] = &[
         flag("sslQuorumReloadCertFiles").or("false").parsed(),
         flag("ssl.allowReverseDnsLookup").or("false").protects().spec(Plain),
         text("ssl.ciphersuites").or_computed("all that the server has").protects().spec(Like("TLS_AES_256_GCM_SHA384")),
+        text("ssl.client.keyStore.keyLocation").protects()
+            .own("the private key of a PEM store, if it has a file of its own"),
+        text("ssl.client.keyStore.location").or_computed("the store `ssl.keyStore`").protects(),
+        text("ssl.client.keyStore.password").protects(),
+        text("ssl.client.keyStore.passwordPath").protects(),
+        one_of("ssl.client.keyStore.type", STORES).or_computed("by the name or the content of the file").protects(),
         one_of("ssl.clientAuth", &["need", "want", "none"]).or("need").protects(),
         flag("ssl.clientHostnameVerification").or("false").protects().spec(Plain),
-        flag("ssl.crl").or("false").protects().spec(Plain),
+        flag("ssl.crl").or_computed("`com.sun.net.ssl.checkRevocation`").protects().spec(Plain),
         text("ssl.enabledProtocols").or_computed("by `ssl.protocol`").protects().spec(Like("TLSv1.2,TLSv1.3")),
         number("ssl.handshakeDetectionTimeoutMillis", ANY, INT).or("5000").protects().spec(Within(1, 600_000)),
         flag("ssl.hostnameVerification").or("true").protects().spec(Plain),
@@ -237,15 +248,25 @@ pub(crate) const TABLE: &[(Topic, &[Key])] = &[
         one_of("ssl.keyStore.type", STORES).or_computed("by the name or the content of the file").protects(),
         flag("ssl.ocsp").or("false").protects().spec(Plain),
         one_of("ssl.protocol", CONTEXTS).or("TLSv1.3").protects(),
+        text("ssl.server.trustStore.location").or_computed("the store `ssl.trustStore`").protects(),
+        text("ssl.server.trustStore.password").protects(),
+        text("ssl.server.trustStore.passwordPath").protects(),
+        one_of("ssl.server.trustStore.type", STORES).or_computed("by the name or the content of the file").protects(),
         text("ssl.trustStore.location").protects(),
         text("ssl.trustStore.password").protects(),
         text("ssl.trustStore.passwordPath").protects(),
         one_of("ssl.trustStore.type", STORES).or_computed("by the name or the content of the file").protects(),
         flag("ssl.quorum.allowReverseDnsLookup").or("true").protects(),
         text("ssl.quorum.ciphersuites").or_computed("all that the server has").protects().spec(Like("TLS_AES_256_GCM_SHA384")),
+        text("ssl.quorum.client.keyStore.keyLocation").protects()
+            .own("the private key of a PEM store, if it has a file of its own"),
+        text("ssl.quorum.client.keyStore.location").or_computed("the store `ssl.quorum.keyStore`").protects(),
+        text("ssl.quorum.client.keyStore.password").protects(),
+        text("ssl.quorum.client.keyStore.passwordPath").protects(),
+        one_of("ssl.quorum.client.keyStore.type", STORES).or_computed("by the name or the content of the file").protects(),
         one_of("ssl.quorum.clientAuth", &["need", "want", "none"]).or("need").protects(),
         flag("ssl.quorum.clientHostnameVerification").or("true").protects(),
-        flag("ssl.quorum.crl").or("false").protects().spec(Plain),
+        flag("ssl.quorum.crl").or_computed("`com.sun.net.ssl.checkRevocation`").protects().spec(Plain),
         text("ssl.quorum.enabledProtocols").or_computed("by `ssl.quorum.protocol`").protects().spec(Like("TLSv1.2,TLSv1.3")),
         number("ssl.quorum.handshakeDetectionTimeoutMillis", ANY, INT).or("5000").protects().spec(Within(1, 600_000)),
         flag("ssl.quorum.hostnameVerification").or_computed("`true` with `fips-mode=false`").protects(),
@@ -257,6 +278,10 @@ pub(crate) const TABLE: &[(Topic, &[Key])] = &[
         one_of("ssl.quorum.keyStore.type", STORES).or_computed("by the name or the content of the file").protects(),
         flag("ssl.quorum.ocsp").or("false").protects().spec(Plain),
         one_of("ssl.quorum.protocol", CONTEXTS).or("TLSv1.3").protects(),
+        text("ssl.quorum.server.trustStore.location").or_computed("the store `ssl.quorum.trustStore`").protects(),
+        text("ssl.quorum.server.trustStore.password").protects(),
+        text("ssl.quorum.server.trustStore.passwordPath").protects(),
+        one_of("ssl.quorum.server.trustStore.type", STORES).or_computed("by the name or the content of the file").protects(),
         text("ssl.quorum.trustStore.location").protects(),
         text("ssl.quorum.trustStore.password").protects(),
         text("ssl.quorum.trustStore.passwordPath").protects(),

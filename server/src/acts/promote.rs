@@ -20,8 +20,7 @@ impl Acts {
             following.ok_or_else(|| Failure::new(Fault::State, "this member follows no other ensemble"))?;
         let members = Membership::parse(members).map_err(wrong)?.with_version(version);
         let own = self.store.my_id.and_then(|id| members.line(ServerId(id)));
-        let client_in_line =
-            own.ok_or_else(|| wrong("the members lack this one".to_owned()))?.client.is_some();
+        let own_line = own.ok_or_else(|| wrong("the members lack this one".to_owned()))?.clone();
         let facts = self.driver.facts(ACT_LIMIT).await.ok_or(Refusal::Stopping)?;
         if facts.role != Role::Fenced {
             return Err(Failure::new(
@@ -36,7 +35,7 @@ impl Acts {
             )));
         }
         let written = spawn_blocking(move || {
-            let edit = |text: &str, pointer: &str| static_file::with_pointer(text, pointer, client_in_line);
+            let edit = |text: &str, pointer: &str| static_file::with_pointer(text, pointer, Some(&own_line));
             following.member_files.write_committed(version, &members.to_file(false), edit, |_| true)
         });
         written.await.map_err(unavailable)?.map_err(disk)?;

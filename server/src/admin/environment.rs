@@ -9,7 +9,7 @@ pub(super) fn environment() -> Vec<(&'static str, String)> {
     let uname = rustix::system::uname();
     let text = |value: &std::ffi::CStr| value.to_string_lossy().into_owned();
     let variable = |name: &str| std::env::var(name).unwrap_or_else(|_| na());
-    let memory = memory_mb();
+    let (free, total) = memory_mb();
     vec![
         ("zookeeper.version", FULL_VERSION.to_owned()),
         ("host.name", text(uname.nodename())),
@@ -26,9 +26,13 @@ pub(super) fn environment() -> Vec<(&'static str, String)> {
         ("user.name", user_name()),
         ("user.home", variable("HOME")),
         ("user.dir", std::env::current_dir().map_or_else(|_| na(), |dir| dir.display().to_string())),
-        ("os.memory.free", memory.0),
-        ("os.memory.max", memory.1.clone()),
-        ("os.memory.total", memory.1),
+        ("jvm.memory.free", free.clone()),
+        ("jvm.memory.max", total.clone()),
+        ("jvm.memory.total", total.clone()),
+        // The names of upstream before 3.10.
+        ("os.memory.free", free),
+        ("os.memory.max", total.clone()),
+        ("os.memory.total", total),
     ]
 }
 

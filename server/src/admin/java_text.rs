@@ -7,7 +7,7 @@ use zk_core::facts::{Facts, Role};
 /// server in place of the revision. Clients parse the form `<release>-<revision>, built on <date> UTC`, where a
 /// revision has no dash.
 pub const FULL_VERSION: &str =
-    concat!("3.9.6-zkensemble.", env!("CARGO_PKG_VERSION"), ", built on 2026-02-01 00:00 UTC");
+    concat!("3.10.0-zkensemble.", env!("CARGO_PKG_VERSION"), ", built on 2026-02-01 00:00 UTC");
 /// The answer of upstream while the server has no role to serve in.
 pub(super) const NOT_SERVING: &str = "This ZooKeeper instance is not currently serving requests";
 

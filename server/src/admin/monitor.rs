@@ -6,6 +6,7 @@
 
 use zk_core::client::ConnectionThrottle;
 use zk_core::facts::{Facts, ResyncPhase, Role};
+use zk_core::tree::TtlCounts;
 
 use super::catalog::{ADVANCED_SUMMARIES, BASIC_SUMMARIES, COUNTERS, OWN_COUNTERS};
 use super::context::Admin;
@@ -194,7 +195,10 @@ fn learner_gauges(admin: &Admin, facts: &Facts, found: &mut Vec<(&'static str, N
 
 /// Every counter of upstream, in the order of the catalog.
 pub(super) fn counters(admin: &Admin) -> Vec<(&'static str, u64)> {
-    listed(admin, COUNTERS)
+    let mut counters = listed(admin, COUNTERS);
+    let TtlCounts { created, deleted } = admin.tree().ttl_counts();
+    counters.extend([("ttl_node_created_count", created), ("ttl_node_deleted_count", deleted)]);
+    counters
 }
 
 /// Counters that upstream does not have there. `mntr` leaves them out, as those of [`own_gauges`].

@@ -175,7 +175,7 @@ fn conf(admin: &Admin, out: &mut String) -> std::fmt::Result {
         "clientPort={}",
         admin.members.client_address().map_or(-1, |address| i32::from(address.port))
     )?;
-    let secure = config.protection.secure_client_port.as_ref();
+    let secure = admin.members.secure_client_address();
     writeln!(out, "secureClientPort={}", secure.map_or(-1, |address| i32::from(address.port)))?;
     writeln!(out, "dataDir={}", admin.snap_dir().display())?;
     writeln!(out, "dataDirSize={}", disk.snap_dir_size)?;

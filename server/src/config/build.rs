@@ -1,16 +1,16 @@
 //! Builds [`Config`] from the properties: every range and every default, in the groups of the administrator's guide.
 
-use std::net::ToSocketAddrs as _;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use zk_core::config::{
-    Configurations, EpochSpan, HostPort, Membership, OnUnusable, PeerConfig, ServerLine, SyncLimits, Timing,
+    Configurations, EpochSpan, HostPort, Membership, OnUnusable, PeerConfig, SyncLimits, Timing,
 };
 use zk_core::intake::IntakeLimits;
 use zk_jute::ServerId;
 use zk_store::Compression;
 
+use super::client_ports::{OwnLine, check_client_ports, read_plain_address, read_secure_address};
 use super::ensemble::{
     belongs_to_another_server, check_membership, is_distributed, read_ensemble_ids, read_members, read_my_id,
     recall_members,
@@ -98,7 +98,8 @@ pub fn load_for_client_port(sources: &Sources) -> Result<Config, Vec<Diagnostic>
     let Some(mut config) = build(&mut settings, sources, initial_text) else { return Err(settings.errors) };
     if config.ensemble.is_some() && config.storage.my_id.is_none() {
         // Without the id, the address of a server line may be that of another member.
-        config.client = read_client(&mut settings, None, false);
+        config.client.address = read_plain_address(&mut settings, None);
+        config.protection.secure_client_port = read_secure_address(&mut settings, None);
     }
     let has_port = config.client.address.is_some() || config.protection.secure_client_port.is_some();
     if has_port || settings.errors.is_empty() { Ok(config) } else { Err(settings.errors) }
@@ -179,19 +180,23 @@ fn build(settings: &mut Settings, sources: &Sources, initial_text: String) -> Op
         check_membership(settings, members, my_id, initial_line.is_some());
     }
     let own_line = own_line.or(initial_line);
-    let moved = written.as_ref() != committed;
-    let client = read_client(settings, own_line.as_ref(), moved);
+    let own = own_line.as_ref().map(|line| OwnLine { line, is_reconfigured: written.as_ref() != committed });
+    let client = read_client(settings, own);
+    let secure_address = read_secure_address(settings, own);
+    settings.warn_of_unused_tls_keys();
+    sources.warn_of_tls_flags(settings);
     (storage.my_id, storage.member_files) = (named, files.filter(|_| distributed));
     storage.members_version = committed.map_or(0, |members| members.version);
     let members = members.filter(|_| distributed);
     let (init_limit, sync_limit) = read_limits(settings, distributed);
     let net = read_net(settings, tick_ms, init_limit);
-    let protection = read_protection(settings, distributed);
+    let protection = read_protection(settings, secure_address, distributed);
     check_client_ports(settings, client.address.as_ref(), protection.secure_client_port.as_ref());
     let ensemble =
         members.as_ref().map(|members| adopted.unwrap_or_else(|| Membership::clone(&members.committed)));
     let memory = read_memory(settings);
-    let peer = read_peer(settings, tick_ms, (init_limit, sync_limit), members, my_id, &client, memory);
+    let mut peer = read_peer(settings, tick_ms, (init_limit, sync_limit), members, my_id, &client, memory);
+    peer.rules.x509 |= protection.client_after_reconfig.is_some();
     super::rules::check_confinement(settings, &peer.rules, sources.namespace.is_some());
     check_id(settings, my_id, &peer.rules);
     storage.asks_voters = ensemble.as_ref().is_some_and(|all| all.voters().any(|id| id != my_id));
@@ -305,31 +310,8 @@ fn read_max_buffer(settings: &mut Settings) -> usize {
     size_of(asked.min(BUFFER_MAX))
 }
 
-fn read_client(settings: &mut Settings, own_line: Option<&ServerLine>, moved: bool) -> ClientPortConfig {
-    // As upstream, port 0 means that the port is not set.
-    let given = settings.number_if_set("clientPort");
-    let port = given.filter(|port| *port > 0);
-    let host = settings.text("clientPortAddress");
-    if host.is_some() && (given == Some(0) || settings.raw("clientPort").is_none()) {
-        let text = "clientPortAddress is set but clientPort is not: 1 to 65535".to_owned();
-        settings.error(settings.place("clientPortAddress"), text);
-    }
-    let file = port
-        .and_then(|port| u16::try_from(port).ok())
-        .map(|port| HostPort { host: settings.text_or_default("clientPortAddress"), port });
-    let line = own_line.and_then(|line| line.client.clone());
-    if let (Some(file), Some(line)) = (&file, &line)
-        && (file.port != line.port || !(file.is_wildcard() || is_same_address(file, line)))
-    {
-        let place = settings.place("clientPort");
-        if moved {
-            settings.warn(place, format!("clientPort says {file}, a reconfiguration {line}, which wins"));
-        } else {
-            let text = format!("clientPort says {file}, this server's line {line}: they must agree");
-            settings.error(place, text);
-        }
-    }
-    let address = line.or(file);
+fn read_client(settings: &mut Settings, own: Option<OwnLine<'_>>) -> ClientPortConfig {
+    let address = read_plain_address(settings, own);
     let backlog = settings.number("clientPortListenBacklog");
     ClientPortConfig {
         address,
@@ -340,32 +322,6 @@ fn read_client(settings: &mut Settings, own_line: Option<&ServerLine>, moved: bo
         sessionless_timeout: settings.number("nio.sessionlessCnxnTimeout").unsigned_abs(),
         throttle: read_throttle(settings),
         keep_alive: settings.flag("clientTcpKeepAlive"),
-    }
-}
-
-/// True if both are equal, or resolve to the same address.
-fn is_same_address(one: &HostPort, other: &HostPort) -> bool {
-    let resolved = |at: &HostPort| {
-        (at.host.as_str(), at.port).to_socket_addrs().into_iter().flatten().collect::<Vec<_>>()
-    };
-    one == other || {
-        let others = resolved(other);
-        resolved(one).iter().any(|address| others.contains(address))
-    }
-}
-
-fn check_client_ports(settings: &mut Settings, plain: Option<&HostPort>, secure: Option<&HostPort>) {
-    match (plain, secure) {
-        // After an error, a port may be missing only because its line was refused.
-        (None, None) if settings.errors.is_empty() => {
-            let text = "clientPort is not set: no clients can connect".to_owned();
-            settings.warn(settings.place("clientPort"), text);
-        }
-        (Some(plain), Some(secure)) if plain.port == secure.port => {
-            let text = format!("secureClientPort {} is the clientPort too: they must differ", secure.port);
-            settings.error(settings.place("secureClientPort"), text);
-        }
-        _ => {}
     }
 }
 
@@ -476,6 +432,9 @@ fn read_admin(settings: &mut Settings) -> AdminConfig {
     let port = settings.number("admin.serverPort");
     AdminConfig {
         enabled: settings.flag("admin.enableServer") && !admin_lacks_store(settings),
+        is_asked_for: ["admin.enableServer", "admin.actsTokenFile"]
+            .iter()
+            .any(|key| settings.raw(key).is_some()),
         forwarded_for: settings.flag("IPAuthenticationProvider.usexforwardedfor"),
         address: HostPort {
             host: settings.text_or_default("admin.serverAddress"),

@@ -69,9 +69,10 @@ pub fn load_for_proxy(
     file: Option<PathBuf>,
     defines: Vec<String>,
 ) -> Result<(Option<ClientTlsConfig>, Vec<Diagnostic>), Vec<Diagnostic>> {
+    const SWITCHES: [&str; 2] = ["client.secure", "com.sun.net.ssl.checkRevocation"];
     let mut settings = collect(file, defines)?;
     let secure = settings.flag_if_set("client.secure");
-    for (key, _) in settings.family("").into_iter().filter(|(key, _)| key != "client.secure") {
+    for (key, _) in settings.family("").into_iter().filter(|(key, _)| !SWITCHES.contains(&key.as_str())) {
         let place = settings.place(&key);
         if !key.starts_with("ssl.") {
             settings.warn(place, format!("{key} has no effect: the proxy reads client.secure and ssl.*"));
@@ -108,8 +109,12 @@ fn read_tls(settings: &mut Settings) -> Option<ClientTlsConfig> {
             "zookeeper.client.secure=true needs zookeeper.ssl.trustStore.location: the trusted certificates";
         settings.error(settings.place("client.secure"), text.to_owned());
     }
+    settings.refuse_missing_protection("ssl.context.supplier.class");
+
+    let has_client_store = settings.raw("ssl.client.keyStore.location").is_some();
+    let key_store = if has_client_store { "ssl.client.keyStore" } else { "ssl.keyStore" };
     Some(ClientTlsConfig {
-        key_store: read_key_store(settings, "ssl.keyStore"),
+        key_store: read_key_store(settings, key_store),
         versions: read_versions(settings, "ssl.enabledProtocols", "ssl.protocol"),
         cipher_suites: read_cipher_suites(settings, "ssl.ciphersuites"),
         verify_servers: settings.flag("ssl.hostnameVerification"),

@@ -10,6 +10,7 @@ use super::keys::{entry, intended};
 use super::properties::{self, Origin, Property};
 use super::source::{Settings, canonical};
 use super::strictness::java_spelling;
+use super::tls_side::Side;
 
 /// The sources of properties. Later ones take precedence: environment, `-D`, file. As upstream, a key of the file
 /// overwrites the system property of the same name.
@@ -132,6 +133,32 @@ impl Sources {
         }
     }
 
+    /// Warns of flags that restrict TLS in a JVM. Each also concerns the other programs in that JVM, so it does not stop the start.
+    pub(super) fn warn_of_tls_flags(&self, settings: &mut Settings) {
+        const PREFIXES: [&str; 6] = [
+            "jdk.tls.",
+            "jdk.certpath.",
+            "javax.net.ssl.",
+            "java.security.properties",
+            "com.sun.security.",
+            "ocsp.",
+        ];
+        // This server never renegotiates.
+        const FULFILLED: &str = "jdk.tls.rejectClientInitiatedRenegotiation";
+
+        if ![Side::Client, Side::Quorum, Side::Metrics].into_iter().any(|side| settings.asks_for_tls(side)) {
+            return;
+        }
+        for Property { key, origin, .. } in self.flags() {
+            if key != FULFILLED && PREFIXES.iter().any(|prefix| key.starts_with(prefix)) {
+                let text = format!(
+                    "{key} has no effect: there is no JVM; set versions, cipher suites, stores and revocation with the keys below ssl. and ssl.quorum."
+                );
+                settings.warn(origin, text);
+            }
+        }
+    }
+
     pub(super) fn properties_outside_the_file(&self) -> Vec<Property> {
         let mut found: Vec<_> = self.flags().filter(|flag| is_ours(&flag.key)).collect();
         found.extend(self.lines());
@@ -167,13 +194,14 @@ fn mentioned(part: &str) -> Option<(String, String)> {
 
 /// True for the properties of ZooKeeper. `JVMFLAGS` may contain properties for Java itself.
 fn is_ours(key: &str) -> bool {
-    const PREFIXES: [&str; 6] = [
+    const PREFIXES: [&str; 7] = [
         "zookeeper.",
         "jute.",
         "znode.",
         "readonlymode.",
         "java.security.auth.login.config",
         "java.security.krb5.conf",
+        "com.sun.net.ssl.checkRevocation",
     ];
     PREFIXES.iter().any(|prefix| key.starts_with(prefix))
 }

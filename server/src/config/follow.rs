@@ -62,8 +62,10 @@ pub(super) fn describes_members(key: &str) -> bool {
 
 /// The old servers get no client address. Curator reads the addresses from `/zookeeper/config`, and would move back to them.
 fn server_lines(source: &Membership, own: &Membership, origin: &Origin) -> Vec<Property> {
-    let old =
-        source.members.values().map(|member| (member.id, ServerLine { client: None, ..member.line.clone() }));
+    let old = source
+        .members
+        .values()
+        .map(|member| (member.id, ServerLine { client: None, secure_client: None, ..member.line.clone() }));
     let new =
         own.members.values().map(|member| (member.id, ServerLine { voter: false, ..member.line.clone() }));
     let lines = old.chain(new).map(|(id, line)| Property {

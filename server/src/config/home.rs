@@ -65,7 +65,8 @@ impl Home {
         let Self { name, namespace, domain } = self;
         let mut adopted = members.clone();
         for line in adopted.members.values_mut().map(|member| &mut member.line) {
-            for at in line.quorum.iter_mut().chain(&mut line.election).chain(&mut line.client) {
+            let for_clients = line.client.iter_mut().chain(&mut line.secure_client);
+            for at in line.quorum.iter_mut().chain(&mut line.election).chain(for_clients) {
                 if let Some((_, pod)) = Self::parse(&at.host) {
                     at.host = format!("{name}-{pod}.{name}-headless.{namespace}.svc.{domain}");
                 }

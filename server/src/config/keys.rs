@@ -1,4 +1,4 @@
-//! How this server treats each key of upstream 3.9. Those with an effect are in the table of `zk_settings`. Any other key gives a warning.
+//! How this server treats each key of upstream 3.10. Those with an effect are in the table of `zk_settings`. Any other key gives a warning.
 
 use zk_settings::Topic;
 
@@ -31,6 +31,7 @@ pub(super) const NO_EFFECT: &[(&str, &[&str])] = &[
             "commitProcessor.",
             "follower.skipLearnerRequestToNextProcessor",
             "forward_learner_requests_to_commit_processor_disabled",
+            "intBufferStartingSizeBytes",
             "metricsProvider.maxQueueSize",
             "metricsProvider.numWorkerThreads",
             "metricsProvider.workerShutdownTimeoutMs",
@@ -49,6 +50,7 @@ pub(super) const NO_EFFECT: &[(&str, &[&str])] = &[
             "leader.nodelay",
             "learner.asyncSending",
             "learner.closeSocketAsync",
+            "metricsProvider.httpVersion",
             "netty.",
             "nio.",
             "serverCnxnFactory",
@@ -91,6 +93,18 @@ pub(super) const NO_EFFECT: &[(&str, &[&str])] = &[
         &["forceSnapshotSync", "observerMaster.sizeLimit", "snapsync.enabled"],
     ),
     ("the server always checks the order of transactions", &["skipTxnZxidCheck"]),
+    (
+        "this server limits the answer of each multiRead by itself, see docs/compatibility.md",
+        &["multiRead.maxOps", "multiRead.maxResponseBytes"],
+    ),
+    (
+        "this server has no thread that renews Kerberos tickets, and gets one when it needs it",
+        &["kerberos.minReLoginTimeMs", "kerberos.shutdownTimeoutMs", "kinit", "requireKerberosConfig"],
+    ),
+    (
+        "the quantiles of this server have no time window",
+        &["metricsProvider.prometheusMetricsSummaryRotateIntervalSeconds"],
+    ),
     (
         "members use the host names of the server lines in principals; write canonical names there",
         &["kerberos.canonicalizeHostNames"],
@@ -163,11 +177,13 @@ fn tls_detail(key: &str) -> Option<Side> {
     }
 }
 
-/// The row of `key` in the table. The details of TLS for metrics have those of the client port.
+/// The row of `key` in the table. The details of TLS for metrics have those of the client port, except for
+/// the stores of single roles.
 pub(super) fn entry(key: &str) -> Option<&'static zk_settings::Key> {
     let for_clients = || {
-        key.strip_prefix(Side::Metrics.prefix())
-            .and_then(|detail| zk_settings::find(&format!("ssl.{detail}")))
+        let detail = key.strip_prefix(Side::Metrics.prefix())?;
+        let is_for_one_role = detail.starts_with("client.") || detail.starts_with("server.");
+        if is_for_one_role { None } else { zk_settings::find(&format!("ssl.{detail}")) }
     };
     zk_settings::find(key).or_else(for_clients).map(|(_, key)| key)
 }
@@ -179,7 +195,7 @@ pub fn with_effect() -> impl Iterator<Item = String> {
         .map(|(_, key)| key.name.to_owned())
 }
 
-/// How this server treats `key` (without the prefix `zookeeper.`), or `None` if upstream 3.9 does not know it either.
+/// How this server treats `key` (without the prefix `zookeeper.`), or `None` if upstream 3.10 does not know it either.
 pub fn treatment(key: &str) -> Option<Treatment> {
     let value_of = |table: &[(&'static str, &'static str)]| {
         table.iter().find(|(known, _)| *known == key).map(|(_, default)| *default)

@@ -9,6 +9,7 @@
 
 mod build;
 pub mod client;
+mod client_ports;
 mod ensemble;
 mod environment;
 mod follow;

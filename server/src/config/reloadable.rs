@@ -76,7 +76,6 @@ pub(super) fn read_reloadable(settings: &mut Settings, tick_ms: u64, text: &str)
         settings.error(settings.place(key), text);
     }
     let retain = settings.number("autopurge.snapRetainCount");
-    let purge_hours = settings.number_or_off("autopurge.purgeInterval").min(100_000);
     let mut written = values(text);
     let value = |key: &zk_settings::Key| (key.name.to_owned(), written.remove(key.name).unwrap_or_default());
     Reloadable {
@@ -89,7 +88,7 @@ pub(super) fn read_reloadable(settings: &mut Settings, tick_ms: u64, text: &str)
         session_passwords: read_session_passwords(settings),
         words: read_words(settings),
         snap_retain_count: usize::try_from(retain).unwrap_or(usize::MAX),
-        purge_interval: (purge_hours > 0).then(|| Duration::from_secs(purge_hours * 3600)),
+        purge_interval: settings.interval_or_off("autopurge.purgeInterval"),
         properties: settings.all(),
         facts: ReloadFacts {
             settings: zk_settings::reloaded().map(value).collect(),

@@ -155,6 +155,8 @@ pub struct NetConfig {
 #[derive(Clone, Debug)]
 pub struct AdminConfig {
     pub enabled: bool,
+    /// False if only the default turns the port on. Upstream's default is off since 3.10, so such a user may not expect it.
+    pub is_asked_for: bool,
     pub address: HostPort,
     /// `IPAuthenticationProvider.usexforwardedfor`: the scheme `ip` takes the address from `X-Forwarded-For`.
     pub forwarded_for: bool,

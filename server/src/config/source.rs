@@ -56,6 +56,8 @@ pub struct Settings {
     pub(super) java_properties: BTreeMap<String, String>,
     /// Keys whose bad value is an error, also where a start tolerates it.
     pub(super) strict: BTreeSet<String>,
+    /// True once the server line of this member is known, and has a secure client port.
+    pub(super) line_has_secure_port: bool,
     pub errors: Vec<Diagnostic>,
     pub warnings: Vec<Diagnostic>,
 }
@@ -79,6 +81,7 @@ impl Settings {
             main,
             java_properties: BTreeMap::new(),
             strict: BTreeSet::new(),
+            line_has_secure_port: false,
             errors: Vec::new(),
             warnings: Vec::new(),
         };
@@ -121,33 +124,49 @@ impl Settings {
                         format!("{key}: {value} is not built in: clients that use its scheme are refused");
                     self.warn(origin, text);
                 }
-                Some(Treatment::Protection { harmless }) if !value.eq_ignore_ascii_case(harmless) => {
-                    let text = format!(
-                        "{key}={value} asks for protection this server does not implement yet; remove it to run without"
-                    );
-                    self.error(origin, text);
-                }
+                Some(Treatment::Protection { .. }) => self.refuse_missing_protection(&key),
                 Some(Treatment::Refused { why }) if !value.is_empty() => {
                     self.error(origin, format!("{key}={value}: {why}"));
-                }
-                Some(Treatment::TlsDetail(side)) if !self.asks_for_tls(side) => {
-                    let missing = match side {
-                        Side::Client => {
-                            "none of secureClientPort, client.portUnification and client.forceTls"
-                        }
-                        Side::Quorum => "neither sslQuorum nor portUnification",
-                        Side::Metrics => "no metricsProvider.httpsPort",
-                    };
-                    self.warn(origin, format!("{key} has no effect: {missing} is set"));
                 }
                 Some(
                     Treatment::Used
                     | Treatment::TlsDetail(_)
                     | Treatment::Provider
-                    | Treatment::Refused { .. }
-                    | Treatment::Protection { .. },
+                    | Treatment::Refused { .. },
                 ) => {}
             }
+        }
+    }
+
+    /// Reports an error if `key` asks for a protection that upstream has and this program lacks.
+    pub(super) fn refuse_missing_protection(&mut self, key: &str) {
+        let Some(Treatment::Protection { harmless }) = keys::treatment(key) else { return };
+        let Some(Property { value, origin, .. }) = self.values.get(key).cloned() else { return };
+        if value.eq_ignore_ascii_case(harmless) {
+            return;
+        }
+
+        let text = format!(
+            "{key}={value} asks for protection this server does not implement yet; remove it to run without"
+        );
+        self.error(origin, text);
+    }
+
+    /// Warns of each key for TLS whose ports do not use TLS.
+    pub(super) fn warn_of_unused_tls_keys(&mut self) {
+        let all: Vec<Property> = self.values.values().cloned().collect();
+        for Property { key, origin, .. } in all {
+            let Some(Treatment::TlsDetail(side)) = keys::treatment(&key) else { continue };
+            if self.asks_for_tls(side) {
+                continue;
+            }
+
+            let missing = match side {
+                Side::Client => "none of secureClientPort, client.portUnification and client.forceTls",
+                Side::Quorum => "neither sslQuorum nor portUnification",
+                Side::Metrics => "no metricsProvider.httpsPort",
+            };
+            self.warn(origin, format!("{key} has no effect: {missing} is set"));
         }
     }
 
@@ -187,7 +206,7 @@ impl Settings {
             Side::Metrics => &["metricsProvider.httpsPort"],
         };
         let set = |key: &&str| self.raw(key).is_some_and(|set| meaning(&set.value) != Some(false));
-        keys.iter().any(set)
+        keys.iter().any(set) || (side == Side::Client && self.line_has_secure_port)
     }
 
     /// Adds an error. Some keys are read in two places, so a message that exists already is not added again.

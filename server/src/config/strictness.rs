@@ -12,10 +12,13 @@ pub(super) fn if_bad(key: &str) -> Bad {
     if is_listed(PARSED, key) { Bad::Strict } else { entry(key).map_or(Bad::Lenient, zk_settings::Key::bad) }
 }
 
-/// True if `key=value` asks for encryption or authentication. A store does not: without it, TLS is off or fails.
+/// True if `key=value` asks for encryption or authentication.
+///
+/// Most stores do not: without them, TLS is off or fails. But without `server.trustStore`, another store decides who gets in.
 pub(super) fn asks_for_protection(key: &str, value: &str) -> bool {
+    let fails_without_it = key.contains("Store.") && !key.ends_with("server.trustStore.location");
     zk_settings::find(key).map_or(key.starts_with("ssl."), |(_, key)| key.protects)
-        && !key.contains("Store.")
+        && !fails_without_it
         && !value.is_empty()
         && meaning(value) != Some(false)
 }

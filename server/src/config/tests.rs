@@ -2,6 +2,7 @@ mod as_saved;
 mod guide;
 mod other_programs;
 mod protection;
+mod secure_port;
 
 use std::path::PathBuf;
 
@@ -425,6 +426,28 @@ fn groups_and_weights_make_a_hierarchy_and_must_cover_every_voter() {
     assert!(files.errors(&format!("{THREE}group.1=1"))[0].contains("server.2 is in no group.N"));
 }
 
+/// Fault: `30m`, which upstream takes since 3.10, stopped the start.
+#[test]
+fn the_purge_interval_counts_hours_unless_it_has_a_unit() {
+    let seconds = |value: &str| {
+        let config = Files::new().config(&format!("clientPort=2181\nautopurge.purgeInterval={value}"));
+        config.live.get().purge_interval.map(|interval| interval.as_secs())
+    };
+    assert_eq!(
+        ["2", "2h", "30m", "30M", "1d", "90s", "5000ms"].map(seconds),
+        [7200, 7200, 1800, 1800, 86_400, 90, 5].map(Some)
+    );
+    assert_eq!(["0", "-1", "0s", "-5m"].map(seconds), [None; 4]);
+
+    for wrong in ["1y", "h", "1.5", "soon"] {
+        let errors = Files::new().errors(&format!("clientPort=2181\nautopurge.purgeInterval={wrong}"));
+        assert!(
+            errors[0].starts_with("zoo.cfg:2") && errors[0].ends_with("such a duration as 30m"),
+            "{errors:?}"
+        );
+    }
+}
+
 #[test]
 fn server_lines_are_read_in_every_form_and_written_canonically() {
     for (text, canonical) in [
@@ -433,6 +456,9 @@ fn server_lines_are_read_in_every_form_and_written_canonically() {
         ("h:1:2:observer", "h:1:2:observer"),
         ("h:1:2:PARTICIPANT;2181", "h:1:2:participant;0.0.0.0:2181"),
         ("[::1]:1:2;[::]:2181", "[::1]:1:2:participant;[::]:2181"),
+        ("h:1:2;2181;2281", "h:1:2:participant;0.0.0.0:2181;0.0.0.0:2281"),
+        ("h:1:2;;2281", "h:1:2:participant;;0.0.0.0:2281"),
+        ("h:1:2; ; [::1]:2281;", "h:1:2:participant;;[::1]:2281"),
         ("b:1:2|a:3:4:observer", "a:3:4|b:1:2:observer"),
     ] {
         let line = ServerLine::parse(text, true).expect(text);
@@ -448,6 +474,9 @@ fn server_lines_are_read_in_every_form_and_written_canonically() {
         "h:1:2:3:4",
         "::1:1:2",
         "h:1:2;x:y",
+        "h:1:2;2181;2181",
+        "h:1:2;2181;2281;2381",
+        "h:1:2;;;2281",
         ":1:2",
         "a:1:2:observer|b:1:2:participant",
     ] {

@@ -18,7 +18,7 @@ const DETECTION_MS: i64 = 5000;
 /// The ports that use TLS, and their certificates. By default none does.
 #[derive(Clone, Debug, Default)]
 pub struct Protection {
-    /// `secureClientPort` and `secureClientPortAddress`.
+    /// From the line of this member, or from `secureClientPort` and `secureClientPortAddress`.
     pub secure_client_port: Option<HostPort>,
     /// `client.portUnification`: the plain client port accepts connections with and without TLS.
     pub client_unified: bool,
@@ -27,6 +27,8 @@ pub struct Protection {
     pub client_forced: bool,
     /// For both of the above.
     pub client: Option<TlsConfig>,
+    /// The same settings while no port uses them, if a `reconfig` can give this member a secure client port.
+    pub client_after_reconfig: Option<TlsConfig>,
     /// `sslQuorum`: this member connects to others with TLS.
     pub quorum_dials: bool,
     /// `portUnification`: this member accepts others with and without TLS.
@@ -41,12 +43,17 @@ pub struct Protection {
 }
 
 /// Reads all of it; `distributed` is false for a standalone server, which has no quorum ports.
-pub(super) fn read_protection(settings: &mut Settings, distributed: bool) -> Protection {
-    let secure_client_port = read_secure_port(settings);
+pub(super) fn read_protection(
+    settings: &mut Settings,
+    secure_client_port: Option<HostPort>,
+    distributed: bool,
+) -> Protection {
     let client_unified = settings.flag("client.portUnification");
     let client_forced = settings.flag("client.forceTls");
     let client = (secure_client_port.is_some() || client_unified || client_forced)
         .then(|| read(settings, Side::Client));
+    let may_get_port = client.is_none() && distributed && settings.flag("reconfigEnabled");
+    let client_after_reconfig = if may_get_port { read_if_complete(settings, Side::Client) } else { None };
     let quorum_dials = settings.flag("sslQuorum");
     let quorum_unified = settings.flag("portUnification");
     let quorum = (distributed && (quorum_dials || quorum_unified)).then(|| read(settings, Side::Quorum));
@@ -61,14 +68,18 @@ pub(super) fn read_protection(settings: &mut Settings, distributed: bool) -> Pro
         client_unified,
         client_forced,
         client: client.flatten(),
+        client_after_reconfig,
         quorum_dials,
         quorum_unified,
         quorum: quorum.flatten(),
-        // The clients of the admin port are not members, so the checks for members do not apply.
+        // The clients of the admin port are not members, so the checks for members do not apply. As upstream, that
+        // port has no stores for single roles.
         admin: admin.map(|admin| TlsConfig {
             client_auth,
             verify_clients: false,
             revocation: RevocationCheck::None,
+            client_key_store: None,
+            server_trust_store: None,
             ..admin
         }),
         admin_unified: admin_unified && !https,
@@ -84,15 +95,12 @@ pub(super) fn admin_lacks_store(settings: &mut Settings) -> bool {
     true
 }
 
-fn read_secure_port(settings: &mut Settings) -> Option<HostPort> {
-    let port = settings.number_if_set("secureClientPort").filter(|port| *port > 0);
-    let host = settings.text("secureClientPortAddress");
-    if host.is_some() && port.is_none() {
-        let text = "secureClientPortAddress is set but secureClientPort is not: 1 to 65535".to_owned();
-        settings.error(settings.place("secureClientPortAddress"), text);
-    }
-    let port = u16::try_from(port?).ok()?;
-    Some(HostPort { host: settings.text_or_default("secureClientPortAddress"), port })
+/// Reads settings that no port needs yet. So a mistake in them is no error, and gives None.
+fn read_if_complete(settings: &mut Settings, side: Side) -> Option<TlsConfig> {
+    let other_errors = std::mem::take(&mut settings.errors);
+    let config = read(settings, side);
+    let own_errors = std::mem::replace(&mut settings.errors, other_errors);
+    config.filter(|_| own_errors.is_empty())
 }
 
 /// The TLS settings of one side.
@@ -101,8 +109,12 @@ pub struct TlsConfig {
     pub side: Side,
     /// `keyStore.*`: the private key and the certificates of this server.
     pub key_store: StoreConfig,
-    /// `trustStore.*`: the trusted certificates. `None` only if no certificate of the other side is checked.
+    /// `client.keyStore.*`: replaces `key_store` when this member connects to another.
+    pub client_key_store: Option<StoreConfig>,
+    /// `trustStore.*`: the trusted certificates. `None` only if no check needs them.
     pub trust_store: Option<StoreConfig>,
+    /// `server.trustStore.*`: replaces `trust_store` for the connections that this server accepts.
+    pub server_trust_store: Option<StoreConfig>,
     /// `enabledProtocols`, or else what `protocol` implies.
     pub versions: Vec<&'static SupportedProtocolVersion>,
     /// `ciphersuites`, in the order of preference.
@@ -122,6 +134,19 @@ pub struct TlsConfig {
     pub detection_limit: Duration,
     /// `client.certReload`, `sslQuorumReloadCertFiles`: the server reloads changed files.
     pub reload: bool,
+}
+
+impl TlsConfig {
+    /// The store with the authorities of those that connect to this server.
+    pub fn store_for_accepting(&self) -> Option<&StoreConfig> {
+        self.server_trust_store.as_ref().or(self.trust_store.as_ref())
+    }
+
+    /// All stores that are set.
+    pub fn stores(&self) -> impl Iterator<Item = &StoreConfig> {
+        let optional = [&self.client_key_store, &self.trust_store, &self.server_trust_store];
+        optional.into_iter().flatten().chain([&self.key_store])
+    }
 }
 
 /// Whether and how certificates are checked for revocation.
@@ -189,18 +214,22 @@ pub(super) fn read(settings: &mut Settings, side: Side) -> Option<TlsConfig> {
     };
     let key_store = read_key_store(settings, &key("keyStore"));
     let trust_store = read_store(settings, &key("trustStore"));
-    let missing = [
-        (key_store.is_none(), "keyStore.location", "the key of this server and its certificates"),
-        // A member always checks the certificates of the members it connects to.
-        (
-            trust_store.is_none() && (side == Side::Quorum || client_auth != ClientAuth::None),
-            "trustStore.location",
-            "the trusted certificates",
-        ),
-    ];
-    for (_, name, what) in missing.into_iter().filter(|(missing, ..)| *missing) {
-        settings.missing(&key(name), what);
+    // Only a member connects to others, and upstream's port for metrics has no stores for single roles.
+    let client_key_store =
+        if side == Side::Quorum { read_key_store(settings, &key("client.keyStore")) } else { None };
+    let server_trust_store =
+        if side == Side::Metrics { None } else { read_store(settings, &key("server.trustStore")) };
+
+    if key_store.is_none() {
+        settings.missing(&key("keyStore.location"), "the key of this server and its certificates");
     }
+    // A member always checks the certificates of the members that it connects to.
+    let needs_trust_store =
+        side == Side::Quorum || (client_auth != ClientAuth::None && server_trust_store.is_none());
+    if needs_trust_store && trust_store.is_none() {
+        settings.missing(&key("trustStore.location"), "the trusted certificates");
+    }
+
     let (verify_servers, verify_clients) = read_verification(settings, side);
     let detection = settings.number(&key("handshakeDetectionTimeoutMillis"));
     let detection = if detection < 1 { DETECTION_MS } else { detection };
@@ -211,7 +240,9 @@ pub(super) fn read(settings: &mut Settings, side: Side) -> Option<TlsConfig> {
     };
     Some(TlsConfig {
         side,
+        client_key_store,
         trust_store,
+        server_trust_store,
         versions: read_versions(settings, &key("enabledProtocols"), &key("protocol")),
         cipher_suites: read_cipher_suites(settings, &key("ciphersuites")),
         client_auth,
@@ -256,7 +287,9 @@ fn read_verification(settings: &mut Settings, side: Side) -> (bool, bool) {
 
 /// Reads the revocation settings of the side with this `prefix`.
 pub(super) fn read_revocation(settings: &mut Settings, prefix: &str) -> RevocationCheck {
-    let lists = settings.flag(&format!("{prefix}crl"));
+    // Upstream's port for metrics belongs to Jetty, which does not read the flag of the JVM.
+    let by_default = prefix != Side::Metrics.prefix() && settings.flag("com.sun.net.ssl.checkRevocation");
+    let lists = settings.flag_or(&format!("{prefix}crl"), by_default);
     match settings.flag(&format!("{prefix}ocsp")) {
         true => RevocationCheck::RespondersThenLists,
         false if lists => RevocationCheck::Lists,

@@ -64,6 +64,7 @@ impl Settings {
         let text = &property.value;
         let (with_unit, also) = match unit {
             Unit::None => (None, ""),
+            Unit::Hours => (None, ", or such a duration as 30m"),
             Unit::Bytes => (size(text, Letters::Decimal, 1).map(u128::from), ", or such a size as 512Mi"),
             Unit::Milliseconds => (
                 duration(text, Duration::from_millis(1)).map(|found| found.as_millis()),
@@ -84,6 +85,22 @@ impl Settings {
     /// For keys where upstream takes 0 and all negative numbers for "off" or "unlimited". Returns 0 for them.
     pub(super) fn number_or_off(&mut self, key: &str) -> u64 {
         self.number(key).max(0).unsigned_abs()
+    }
+
+    /// For a key of [`Unit::Hours`]. As upstream, 0 and negative values mean "off", and give None.
+    pub(super) fn interval_or_off(&mut self, key: &str) -> Option<Duration> {
+        const HOUR: Duration = Duration::from_secs(3600);
+
+        // Upstream reads `M` as minutes too.
+        let text = self.text_or_default(key).to_ascii_lowercase();
+        let magnitude = text.strip_prefix('-').unwrap_or(&text);
+        let has_unit = integer(&text).is_none() && text.ends_with(|last: char| last.is_ascii_alphabetic());
+        let interval = match duration(magnitude, HOUR) {
+            Some(_) if has_unit && text.starts_with('-') => Duration::ZERO,
+            Some(interval) if has_unit => interval,
+            _ => HOUR * u32::try_from(self.number_or_off(key)).unwrap_or(u32::MAX),
+        };
+        (!interval.is_zero()).then_some(interval)
     }
 
     /// A number above 0 that must be set.

@@ -26,7 +26,7 @@ impl Host for Storage {
 
     fn point_to(&self, members: &Membership, text: &str, pointer: &str) -> String {
         let line = self.config.my_id.and_then(|id| members.line(id));
-        static_file::with_pointer(text, pointer, line.is_some_and(|line| line.client.is_some()))
+        static_file::with_pointer(text, pointer, line)
     }
 
     fn recover(&mut self, unapplied: Option<UnappliedTail>, readers: bool) -> Result<Loaded, StoreError> {

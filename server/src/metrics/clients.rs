@@ -19,6 +19,9 @@ impl Metrics {
         self.ensemble_auth_skip.add(tally.ensembles.skipped);
         record(&[&self.throttle_queue_time], tally.queued);
         record(&[&self.token_deficit], tally.token_deficit);
+        for (operation, count) in tally.operations.nonzero() {
+            self.operations[operation].add(count.into());
+        }
         self.throttled_ops.add(tally.throttled);
         self.throttle_waits.add(tally.waits);
         if let Some(sizes) = tally.sizes {

@@ -29,6 +29,7 @@ pub use sets::{RecentSummaries, SummarySet};
 pub use summary::Summary;
 use transaction_latency::ServingRole;
 pub use transaction_latency::TransactionLatency;
+use zk_core::client::CountedOperation;
 use zk_core::effect::{Observation, SyncMode};
 use zk_core::facts::Role;
 use zk_core::znode::path;
@@ -126,6 +127,8 @@ pub struct Metrics {
     pub ensemble_auth_skip: Counter,
     pub bytes_received: Counter,
     pub response_bytes: Counter,
+    /// Answered requests, by [`CountedOperation`].
+    operations: [Counter; CountedOperation::ALL.len()],
     pub handshakes: Handshakes,
     /// Client connections without TLS, from other machines and from this one.
     pub plain_remote: Counter,
@@ -407,7 +410,12 @@ impl Metrics {
     pub fn counters(&self) -> impl Iterator<Item = (&'static str, u64)> {
         // Upstream has this counter in `ServerStats`, and never resets it.
         let own = [("fsync_threshold_exceed_count", &self.fsync_threshold_exceeded)];
-        self.registered().into_iter().chain(own).map(|(name, counter)| (name, counter.get()))
+        let operations =
+            CountedOperation::ALL.map(|(operation, name)| (name, &self.operations[operation as usize]));
+        let total = ("op_count_total", self.operations.iter().map(Counter::get).sum());
+
+        let counters = self.registered().into_iter().chain(own).chain(operations);
+        counters.map(|(name, counter)| (name, counter.get())).chain([total])
     }
 
     /// The counters that upstream has in its registry (`ServerMetrics`).

@@ -1,4 +1,4 @@
-//! Checks what only the tree shows: digests, ephemeral nodes without a session, and lost ACLs.
+//! Checks what only the tree shows: digests, ephemeral nodes without a session, lost ACLs, and malformed quota nodes.
 //!
 //! At most [`LISTED_MAX`] problems of a kind are listed, because a single lost transaction changes every later
 //! digest. The counts are exact.
@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use serde::Serialize;
-use zk_core::tree::DataTree;
+use zk_core::tree::{DataTree, QUOTA_NODE, check_quota_node};
 use zk_jute::Zxid;
 use zk_jute::consts::perms;
 use zk_store::check::{CheckReport, Problem, Severity};
@@ -164,6 +164,26 @@ fn verify_tree(replay: &Replay, report: &mut CheckReport) {
         add(report, Severity::Error, &file, None, what);
     }
     verify_acls(replay, &file, report);
+    verify_quotas(tree, &file, report);
+}
+
+/// This server runs with a malformed quota node, but it ignores the bad limit, and Java servers before 3.9.7 may not start.
+fn verify_quotas(tree: &DataTree, file: &Path, report: &mut CheckReport) {
+    let mut malformed = 0;
+    tree.walk(QUOTA_NODE, |path, node| {
+        let Err(fault) = check_quota_node(path, node.data()) else { return true };
+        malformed += 1;
+        if malformed <= LISTED_MAX {
+            let what = format!("quota node {} is malformed: {fault}. Correct or delete it", printable(path));
+            add(report, Severity::Warning, file, None, what);
+        }
+        true
+    });
+
+    if malformed > LISTED_MAX {
+        let what = format!("{} more quota nodes are malformed", malformed - LISTED_MAX);
+        add(report, Severity::Warning, file, None, what);
+    }
 }
 
 /// Reports nodes that lost their ACL. Only the superuser can access them, unless the log sets a new ACL.

@@ -7,6 +7,9 @@
 //! then opens the new client port as soon as it is free, while upstream waits for a restart. If no host name of the
 //! new address resolves, every old port stays open: a typing error in a configuration must not cut off a member.
 //!
+//! A line can also add or remove one of the two client ports. For example, a change from `;2181;2281` to `;;2281` closes the port
+//! without TLS.
+//!
 //! Each port moves independently. It gives up a move when the configuration names yet another address.
 
 use std::future::pending;
@@ -61,7 +64,11 @@ impl Servers {
         let (client, election, quorum) = (self.client.clone(), self.election.clone(), self.quorum.clone());
         match (kind, election, quorum) {
             (Kind::Client, ..) => client.serve(listener, self.security.client.clone()).await,
-            (Kind::SecureClient, ..) => client.serve(listener, self.security.secure_client.clone()).await,
+            (Kind::SecureClient, ..) => {
+                if let Some(acceptor) = &self.security.secure_client {
+                    client.serve(listener, acceptor.clone()).await;
+                }
+            }
             (Kind::Election, Some(port), _) => port.serve(listener).await,
             (Kind::Quorum, _, Some(port)) => port.serve(listener, false).await,
             (Kind::Election | Kind::Quorum, ..) => {}
@@ -104,8 +111,16 @@ pub(super) fn serve(
 impl Port {
     async fn follow(mut self, mut changes: watch::Receiver<Option<Configurations>>) {
         let (kind, members) = (self.kind, self.members.clone());
-        // A line without an address for this port does not move it: the address may come from `zoo.cfg`.
-        let named = || members.own_line().map(|line| kind.addresses(&line)).filter(|at| !at.is_empty());
+        let mut came_from_line =
+            self.config.own_line.as_ref().is_some_and(|line| !kind.addresses(line).is_empty());
+        let mut named = || {
+            let line = members.own_line()?;
+            let addresses = kind.addresses(&line);
+            // A port of `zoo.cfg` stays. So do both if a line names no client port at all: they may have moved to `zoo.cfg`.
+            let is_removed = came_from_line && line.client_addresses().next().is_some();
+            came_from_line |= !addresses.is_empty();
+            (!addresses.is_empty() || is_removed).then_some(addresses)
+        };
         let mut wanted = self.address.clone();
         loop {
             let next = async {
@@ -129,10 +144,23 @@ impl Port {
 
     /// This future may be dropped at any await. The next call finds out what is open.
     async fn move_to(&mut self, wanted: &[HostPort]) {
-        if wanted == self.address && !self.accepting.is_empty() || wanted.is_empty() {
+        let kind = self.kind;
+        let is_open = !self.accepting.is_empty();
+        if wanted == self.address && (is_open || wanted.is_empty()) {
             return;
         }
-        let kind = self.kind;
+        if wanted.is_empty() {
+            info!(port = kind.name(), address = %list(&self.address), "port closes: the line of this member no longer has it");
+            return self.replace(wanted, Vec::new()).await;
+        }
+        if kind == Kind::SecureClient && self.servers.security.secure_client.is_none() {
+            return error!(
+                address = %list(wanted),
+                remedy = "set ssl.keyStore.location and ssl.trustStore.location, and restart this member",
+                "the secure client port stays closed, because this server has no certificate for clients"
+            );
+        }
+
         resolved(&self.config, kind, wanted).await;
         // A second address with the same port cannot be opened while the old one is open.
         if wanted.iter().any(|new| self.address.iter().any(|old| old.port == new.port)) {
@@ -144,7 +172,7 @@ impl Port {
                 info!(port = kind.name(), from = %old, to = %list(wanted), "port moves");
                 self.replace(wanted, listeners).await;
             }
-            Err(failure) if kind == Kind::Client => {
+            Err(failure) if kind.is_for_clients() => {
                 error!(
                     error = format!("{failure:#}"),
                     closed = %old,
@@ -179,8 +207,10 @@ impl Port {
         self.close().await;
         self.accept(listeners);
         self.address = at.to_vec();
-        if let (Kind::Client, Some(address)) = (self.kind, at.first()) {
-            self.members.set_client_address(address.clone());
+        match self.kind {
+            Kind::Client => self.members.set_client_address(at.first().cloned()),
+            Kind::SecureClient => self.members.set_secure_client_address(at.first().cloned()),
+            Kind::Election | Kind::Quorum => {}
         }
     }
 

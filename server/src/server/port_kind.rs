@@ -23,11 +23,15 @@ impl Kind {
         }
     }
 
+    pub(super) const fn is_for_clients(self) -> bool {
+        matches!(self, Self::Client | Self::SecureClient)
+    }
+
     /// The addresses of this port in the line of a member; empty if the line has none.
     pub(super) fn addresses(self, line: &ServerLine) -> Vec<HostPort> {
         match self {
             Self::Client => line.client.clone().into_iter().collect(),
-            Self::SecureClient => Vec::new(),
+            Self::SecureClient => line.secure_client.clone().into_iter().collect(),
             Self::Election => line.election.clone(),
             Self::Quorum => line.quorum.clone(),
         }

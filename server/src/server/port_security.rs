@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use tracing::warn;
 use zk_core::sasl::Service;
 
 use crate::config::Config;
@@ -17,7 +18,8 @@ use crate::tls::Tls;
 #[derive(Clone, Debug)]
 pub(super) struct PortSecurity {
     pub(super) client: Acceptor,
-    pub(super) secure_client: Acceptor,
+    /// `None`: this server has no certificate for clients, so it cannot open a secure client port.
+    pub(super) secure_client: Option<Acceptor>,
     pub(super) members: MemberTransport,
     pub(super) admin: Acceptor,
     metrics: Option<Arc<Tls>>,
@@ -35,6 +37,7 @@ impl PortSecurity {
     pub(super) fn load(config: &Config) -> anyhow::Result<Self> {
         let Protection {
             client,
+            client_after_reconfig,
             client_unified,
             client_forced,
             quorum,
@@ -46,11 +49,12 @@ impl PortSecurity {
         } = config.protection.clone();
         let load = |side: Option<TlsConfig>| side.map(Tls::load).transpose();
         let (client, quorum, admin) = (load(client)?, load(quorum)?, load(admin)?);
+        let client = client.or_else(|| load_unused(client_after_reconfig?));
         let metrics = load(config.metrics.as_ref().and_then(|metrics| metrics.tls.clone()))?;
         let clients = config.sasl.clients.as_ref();
         Ok(Self {
             client: acceptor(client.clone().filter(|_| client_unified || client_forced), !client_forced),
-            secure_client: acceptor(client.clone(), false),
+            secure_client: client.clone().map(Acceptor::Tls),
             members: MemberTransport {
                 acceptor: acceptor(quorum.clone(), quorum_unified),
                 dialer: MemberDialer {
@@ -83,6 +87,18 @@ impl PortSecurity {
             }
         }
     }
+}
+
+/// Loads certificates that no port uses yet, so a failure does not stop the start.
+fn load_unused(config: TlsConfig) -> Option<Arc<Tls>> {
+    Tls::load(config)
+        .inspect_err(|failure| {
+            warn!(
+                error = format!("{failure:#}"),
+                "a reconfig cannot open a secure client port on this server"
+            );
+        })
+        .ok()
 }
 
 fn acceptor(tls: Option<Arc<Tls>>, plain_too: bool) -> Acceptor {

@@ -7,7 +7,7 @@ use anyhow::Context;
 use futures::FutureExt;
 use futures::future::{self, BoxFuture};
 use tokio::time::timeout;
-use tracing::error;
+use tracing::{error, warn};
 
 use super::port_kind::Kind;
 use crate::config::metrics::Protocol;
@@ -88,7 +88,9 @@ pub(super) fn await_client(config: &Config, kind: Kind, address: &HostPort) -> P
 
 fn for_clients(config: &Config, kind: Kind, address: &HostPort) -> Listen {
     let setting = match kind {
-        Kind::SecureClient => "secureClientPortAddress=0.0.0.0",
+        Kind::SecureClient => {
+            "secureClientPortAddress, or the secure client address in the line of this member, to 0.0.0.0"
+        }
         _ => "clientPortAddress, or the client address in the line of this member, to 0.0.0.0",
     };
     Listen { backlog: config.client.backlog, keep_alive: config.client.keep_alive, ..once(address, setting) }
@@ -99,7 +101,16 @@ async fn open_admin(admin: &AdminConfig) -> Option<Listener> {
     let settings = once(&admin.address, "admin.serverAddress=0.0.0.0");
     let opened = timeout(ADMIN_LIMIT, listen(&settings, "admin port")).await;
     let failure = match opened {
-        Ok(Ok(listener)) => return Some(listener),
+        Ok(Ok(listener)) => {
+            if !admin.is_asked_for {
+                warn!(
+                    address = %admin.address,
+                    remedy = "set admin.enableServer to false to close the port, or to true to keep it",
+                    "the admin port is open by default, unlike that of ZooKeeper 3.10, and shows sessions and clients to any caller"
+                );
+            }
+            return Some(listener);
+        }
         Ok(Err(failure)) => failure,
         Err(_) => {
             anyhow::anyhow!("admin port {}: the name does not resolve within {ADMIN_LIMIT:?}", admin.address)

@@ -12,9 +12,10 @@ struct Failed {
     is_abandoned: bool,
 }
 
-/// Turns the error of a handshake into a refusal. `prefix` is that of the settings, such as `ssl.`.
-pub(super) fn refusal(error: &io::Error, prefix: &str) -> io::Error {
-    let failed = Failed { cause: cause(error, prefix), is_abandoned: is_closed(error) };
+/// Turns the error of a handshake into a refusal. `prefix` is that of the settings, such as `ssl.`, and `trust_store`
+/// is the key of the store that the certificate was checked against.
+pub(super) fn refusal(error: &io::Error, prefix: &str, trust_store: &str) -> io::Error {
+    let failed = Failed { cause: cause(error, prefix, trust_store), is_abandoned: is_closed(error) };
     io::Error::new(io::ErrorKind::PermissionDenied, failed)
 }
 
@@ -35,7 +36,7 @@ fn is_closed(error: &io::Error) -> bool {
 }
 
 /// A cause has the same text at each attempt, because the limit of the log compares texts.
-fn cause(error: &io::Error, prefix: &str) -> String {
+fn cause(error: &io::Error, prefix: &str, trust_store: &str) -> String {
     if is_closed(error) {
         return "it closed the connection. If this repeats, check that it trusts the certificate of this server".to_owned();
     }
@@ -43,9 +44,9 @@ fn cause(error: &io::Error, prefix: &str) -> String {
         return error.to_string();
     };
     match error {
-        Error::InvalidCertificate(fault) => of_certificate(fault, prefix),
+        Error::InvalidCertificate(fault) => of_certificate(fault, trust_store),
         Error::NoCertificatesPresented => {
-            format!("it showed no certificate: give it one from an authority in {prefix}trustStore.location")
+            format!("it showed no certificate: give it one from an authority in {trust_store}")
         }
         Error::AlertReceived(AlertDescription::CertificateExpired) => {
             format!("it rejected the certificate of this server as expired: renew {prefix}keyStore.location")
@@ -67,7 +68,7 @@ fn cause(error: &io::Error, prefix: &str) -> String {
     }
 }
 
-pub(super) fn of_certificate(fault: &CertificateError, prefix: &str) -> String {
+pub(super) fn of_certificate(fault: &CertificateError, trust_store: &str) -> String {
     match fault {
         CertificateError::Expired | CertificateError::ExpiredContext { .. } => {
             "its certificate has expired: renew it".to_owned()
@@ -76,24 +77,24 @@ pub(super) fn of_certificate(fault: &CertificateError, prefix: &str) -> String {
             "its certificate is not valid yet: check the clocks".to_owned()
         }
         CertificateError::UnknownIssuer | CertificateError::BadSignature => {
-            format!("no authority in {prefix}trustStore.location signed its certificate")
+            format!("no authority in {trust_store} signed its certificate")
         }
         CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => {
-            "its certificate is for another purpose: it needs the extended key usage clientAuth, and that of a member serverAuth too".to_owned()
+            "its certificate is for another purpose: it needs the extended key usage clientAuth, and that of a member serverAuth too, unless that member has ssl.quorum.client.keyStore".to_owned()
         }
         CertificateError::UnsupportedSignatureAlgorithmContext { .. } | CertificateError::UnsupportedSignatureAlgorithmForPublicKeyContext { .. } => {
-            format!("a certificate of its chain has a signature that this server cannot verify, such as SHA-1, or RSA-PSS with another salt length than that of its digest: have it signed with SHA-256, {}", or_trust(prefix))
+            format!("a certificate of its chain has a signature that this server cannot verify, such as SHA-1, or RSA-PSS with another salt length than that of its digest: have it signed with SHA-256, {}", or_trust(trust_store))
         }
         CertificateError::Other(OtherError(error)) => match error.downcast_ref() {
-            Some(webpki::Error::CaUsedAsEndEntity) => format!("its certificate has CA:TRUE: issue it with CA:FALSE, {}", or_trust(prefix)),
-            Some(webpki::Error::UnsupportedCriticalExtension) => format!("a certificate of its chain has a critical extension that this server does not know, such as certificatePolicies or inhibitAnyPolicy: issue it without `critical`, {}", or_trust(prefix)),
-            Some(webpki::Error::UnsupportedCertVersion) => format!("its certificate is of X.509 version 1, and {prefix}trustStore.location lacks the authority that signed it: add that authority, or issue a certificate with extensions"),
-            _ => format!("its certificate is not valid ({error}): issue another, {}", or_trust(prefix)),
+            Some(webpki::Error::CaUsedAsEndEntity) => format!("its certificate has CA:TRUE: issue it with CA:FALSE, {}", or_trust(trust_store)),
+            Some(webpki::Error::UnsupportedCriticalExtension) => format!("a certificate of its chain has a critical extension that this server does not know, such as certificatePolicies or inhibitAnyPolicy: issue it without `critical`, {}", or_trust(trust_store)),
+            Some(webpki::Error::UnsupportedCertVersion) => format!("its certificate is of X.509 version 1, and {trust_store} lacks the authority that signed it: add that authority, or issue a certificate with extensions"),
+            _ => format!("its certificate is not valid ({error}): issue another, {}", or_trust(trust_store)),
         },
         other => format!("its certificate is not valid: {other}"),
     }
 }
 
-fn or_trust(prefix: &str) -> String {
-    format!("or put that certificate itself into {prefix}trustStore.location")
+fn or_trust(trust_store: &str) -> String {
+    format!("or put that certificate itself into {trust_store}")
 }

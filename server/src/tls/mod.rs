@@ -76,7 +76,10 @@ struct Contexts {
     acceptor: TlsAcceptor,
     /// `None` without a trust store.
     connector: Option<TlsConnector>,
-    trust: Option<Arc<Trust>>,
+    /// Checks the certificates of those that connect to this server.
+    trust_in_clients: Option<Arc<Trust>>,
+    /// Checks the certificates of the members that this one connects to.
+    trust_in_servers: Option<Arc<Trust>>,
     /// When the first certificate that this side shows expires, in seconds since 1970.
     expires: Option<u64>,
 }
@@ -104,7 +107,7 @@ impl Tls {
     /// The handshake failed, or the certificate of the client is for another host or has been revoked.
     pub async fn accept(&self, socket: TcpStream, hosts: &[String]) -> io::Result<TlsStream<TcpStream>> {
         let from = socket.peer_addr()?.ip().to_canonical();
-        let Contexts { acceptor, trust, .. } = self.current.read().clone();
+        let Contexts { acceptor, trust_in_clients: trust, .. } = self.current.read().clone();
         let stream = TlsStream::from(acceptor.accept(socket).await?);
         let shown = peer_certificates(&stream);
         match shown.first() {
@@ -117,7 +120,8 @@ impl Tls {
 
     /// Turns an error of [`Self::accept`] into a refusal that names the cause.
     pub fn handshake_failed(&self, error: io::Error) -> io::Error {
-        failure::refusal(&error, self.config.side.prefix())
+        let trust_store = self.config.store_for_accepting().map_or("the trust store", |store| &store.key);
+        failure::refusal(&error, self.config.side.prefix(), trust_store)
     }
 
     /// Checks certificates that a client showed on another port as if it had shown them here, except for their names.
@@ -125,7 +129,7 @@ impl Tls {
     /// # Errors
     /// The certificates are not trusted here, or one of them has been revoked.
     pub async fn check_shown(&self, shown: &[CertificateDer<'_>]) -> io::Result<()> {
-        let trust = self.current.read().trust.clone();
+        let trust = self.current.read().trust_in_clients.clone();
         let (own, others) =
             shown.split_first().ok_or_else(|| io::Error::other("no certificate was shown"))?;
         let believer = trust.as_ref().ok_or_else(|| io::Error::other("there is no trust store"))?;
@@ -153,7 +157,7 @@ impl Tls {
     /// The handshake failed, or the server's certificate is neither for `host` nor for its address, or has been revoked.
     pub async fn connect(&self, socket: TcpStream, host: &str) -> io::Result<TlsStream<TcpStream>> {
         let address = socket.peer_addr()?.ip().to_canonical();
-        let Contexts { connector, trust, .. } = self.current.read().clone();
+        let Contexts { connector, trust_in_servers: trust, .. } = self.current.read().clone();
         let connector = connector.ok_or_else(|| io::Error::other("there is no trust store"))?;
         let name = ServerName::try_from(host.to_owned()).unwrap_or_else(|_| ServerName::from(address));
         let stream = TlsStream::from(connector.connect(name, socket).await?);
@@ -207,12 +211,20 @@ impl Tls {
                 warn!(
                     port,
                     expired = %jiff::Timestamp::from_second(end.cast_signed()).unwrap_or_default(),
-                    remedy = format!("renew the certificates in {}keyStore.location", self.config.side.prefix()),
+                    remedy = format!("renew the certificates in {}", self.key_stores()),
                     "a certificate of this server has expired, so TLS handshakes can fail"
                 );
             }
             told = expired;
             sleep(RELOAD_EVERY).await;
+        }
+    }
+
+    /// The keys of the stores whose certificates this side shows.
+    fn key_stores(&self) -> String {
+        match &self.config.client_key_store {
+            Some(for_dialing) => format!("{} or {}", self.config.key_store.key, for_dialing.key),
+            None => self.config.key_store.key.clone(),
         }
     }
 
@@ -249,11 +261,7 @@ impl Tls {
     /// A hash of the contents of the files. An unreadable file is a state like any other.
     async fn fingerprint(self: Arc<Self>, hasher: RandomState) -> Option<u64> {
         let look = move || {
-            let stores: Vec<&StoreConfig> = [Some(&self.config.key_store), self.config.trust_store.as_ref()]
-                .into_iter()
-                .flatten()
-                .collect();
-            let contents: Vec<_> = stores.into_iter().map(|store| stores::read_files(store).ok()).collect();
+            let contents: Vec<_> = self.config.stores().map(|store| stores::read_files(store).ok()).collect();
             hasher.hash_one(contents)
         };
         spawn_blocking(look).await.ok()
@@ -265,26 +273,41 @@ pub fn peer_certificates(stream: &TlsStream<TcpStream>) -> &[CertificateDer<'sta
     stream.get_ref().1.peer_certificates().unwrap_or_default()
 }
 
+/// A store with the certificates that were read from it.
+type Loaded<'a, T> = (&'a StoreConfig, &'a T);
+
+/// The role in which a certificate is shown.
+#[derive(Clone, Copy, Debug)]
+enum Role {
+    Server,
+    Client,
+}
+
 /// Warns if a peer with the same trust store would refuse this server. So the first member with such a certificate tells the user.
-fn check_own_chain(trust: &Trust, chain: &[CertificateDer<'_>], side: Side) {
-    let Some((own, others)) = chain.split_first() else { return };
+/// Returns false if it has warned.
+fn check_own_chain(
+    (key_store, identity): Loaded<'_, Identity>,
+    (trust_store, trust): Loaded<'_, Arc<Trust>>,
+    role: Role,
+    side: Side,
+) -> bool {
+    let Some((own, others)) = identity.chain.split_first() else { return true };
     let (now, any_name) = (UnixTime::now(), ServerName::from(IpAddr::from([0; 4])));
-    let as_server = trust.verify_server_cert(own, others, &any_name, &[], now).err();
-    let as_client = || trust.verify_client_cert(own, others, now).err().filter(|_| side == Side::Quorum);
-    match as_server.or_else(as_client) {
-        // Clients may trust another authority, and an expiry has its own warning.
-        Some(Error::InvalidCertificate(CertificateError::UnknownIssuer)) if side != Side::Quorum => {}
-        Some(Error::InvalidCertificate(
-            CertificateError::Expired | CertificateError::ExpiredContext { .. },
-        )) => {}
-        Some(Error::InvalidCertificate(fault)) => {
-            let (store, cause) = (
-                format!("{}keyStore.location", side.prefix()),
-                failure::of_certificate(&fault, side.prefix()),
-            );
+    let refusal = match role {
+        Role::Server => trust.verify_server_cert(own, others, &any_name, &[], now).err(),
+        Role::Client => trust.verify_client_cert(own, others, now).err(),
+    };
+    let Some(Error::InvalidCertificate(fault)) = refusal else { return true };
+
+    // Clients may trust another authority, and an expiry has its own warning.
+    match fault {
+        CertificateError::UnknownIssuer if side != Side::Quorum => true,
+        CertificateError::Expired | CertificateError::ExpiredContext { .. } => true,
+        fault => {
+            let (store, cause) = (&key_store.key, failure::of_certificate(&fault, &trust_store.key));
             warn!(store, cause, "the programs of ZkEnsemble will refuse the certificate of this server");
+            false
         }
-        _ => {}
     }
 }
 
@@ -297,36 +320,60 @@ impl Contexts {
         };
         let versions: Vec<_> = config.versions.iter().filter(usable).copied().collect();
         let provider = provider(suites.clone());
-        let Identity { resolver: identity, chain, expires } = read_identity(&config.key_store, &provider)?;
-        let mandatory = config.client_auth == ClientAuth::Need;
-        let trust = match &config.trust_store {
-            Some(store) => Some(Trust::new(read_trusted(store)?, provider.clone(), mandatory)?),
-            None => None,
+
+        let identity = read_identity(&config.key_store, &provider)?;
+        let own_for_dialing =
+            config.client_key_store.as_ref().map(|store| read_identity(store, &provider)).transpose()?;
+        let dialing_identity = own_for_dialing.as_ref().unwrap_or(&identity);
+        let expires = [identity.expires, dialing_identity.expires].into_iter().flatten().min();
+
+        let read_trust = |store: &StoreConfig| {
+            Trust::new(read_trusted(store)?, provider.clone(), config.client_auth == ClientAuth::Need)
         };
-        trust.iter().for_each(|trust| check_own_chain(trust, &chain, config.side));
+        let trust_in_servers = config.trust_store.as_ref().map(read_trust).transpose()?;
+        let trust_in_clients = match &config.server_trust_store {
+            Some(store) => Some(read_trust(store)?),
+            None => trust_in_servers.clone(),
+        };
+
+        if let Some(trust) = config.trust_store.as_ref().zip(trust_in_servers.as_ref())
+            && check_own_chain((&config.key_store, &identity), trust, Role::Server, config.side)
+            && config.side == Side::Quorum
+            && let Some(trust) = config.store_for_accepting().zip(trust_in_clients.as_ref())
+        {
+            let store = config.client_key_store.as_ref().unwrap_or(&config.key_store);
+            check_own_chain((store, dialing_identity), trust, Role::Client, config.side);
+        }
+
         let client =
             ClientConfig::builder_with_provider(provider.clone()).with_protocol_versions(&versions)?;
         let server = ServerConfig::builder_with_provider(provider).with_protocol_versions(&versions)?;
-        let server = match &trust {
+        let server = match &trust_in_clients {
             Some(trust) if config.client_auth != ClientAuth::None => {
                 server.with_client_cert_verifier(trust.clone())
             }
             _ => server.with_no_client_auth(),
         };
-        let mut server = server.with_cert_resolver(identity.clone());
+        let mut server = server.with_cert_resolver(identity.resolver.clone());
         // Without session resumption a returning client must show its certificate again, which may no longer be
         // trusted.
         server.session_storage = Arc::new(NoServerSessionStorage {});
         server.send_tls13_tickets = 0;
-        let connector = match &trust {
+        let connector = match &trust_in_servers {
             Some(trust) => {
                 let client = client.dangerous().with_custom_certificate_verifier(trust.clone());
-                let mut client = client.with_client_cert_resolver(identity);
+                let mut client = client.with_client_cert_resolver(dialing_identity.resolver.clone());
                 client.resumption = Resumption::disabled();
                 Some(TlsConnector::from(Arc::new(client)))
             }
             None => None,
         };
-        Ok(Self { acceptor: TlsAcceptor::from(Arc::new(server)), connector, trust, expires })
+        Ok(Self {
+            acceptor: TlsAcceptor::from(Arc::new(server)),
+            connector,
+            trust_in_clients,
+            trust_in_servers,
+            expires,
+        })
     }
 }

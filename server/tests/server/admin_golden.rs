@@ -1,5 +1,5 @@
 //! Compares the form of the four-letter words, the admin commands and `mntr` of real members with the answers of the
-//! Java server in the same situation (`golden/java_3_9_5_admin.json`, which says how it was made).
+//! Java server in the same situation (`golden/java_admin.json`, which says how it was made).
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -23,7 +23,7 @@ const MAPS: [&str; 5] = [
 ];
 
 fn golden() -> Value {
-    serde_json::from_str(include_str!("../golden/java_3_9_5_admin.json")).expect("golden file")
+    serde_json::from_str(include_str!("../golden/java_admin.json")).expect("golden file")
 }
 
 /// The entries of `section` for `role`, then those for every role. The order matters, because `crst` and `srst` reset
@@ -67,7 +67,7 @@ fn shape(text: &str, dir: &Path) -> String {
         } else if let Some((start, rest)) = line.split_once("lop=") {
             let (_, rest) = rest.split_once(',').expect("more after lop");
             out.push_str(&format!("{}lop=<op>,{}", numbers(start), numbers(rest)));
-        } else if line.starts_with("Zookeeper version: 3.9.6-") {
+        } else if line.starts_with("Zookeeper version: 3.10.0-") {
             out.push_str("Zookeeper version: <version>\n");
         } else {
             out.push_str(&numbers(line));

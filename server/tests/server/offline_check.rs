@@ -209,6 +209,31 @@ fn an_ephemeral_node_of_a_session_that_is_not_open_is_an_error() {
 }
 
 #[test]
+fn a_malformed_quota_node_is_named_and_the_directory_stays_usable() {
+    let mut history = History::usual();
+    for path in
+        ["/zookeeper/quota/a", "/zookeeper/quota/a/zookeeper_limits", "/zookeeper/quota/zookeeper_limits"]
+    {
+        history.create(path);
+    }
+    history.set("/zookeeper/quota/a/zookeeper_limits", "count=3;byteHardLimit=1M");
+    history.snapshot();
+
+    let (text, _) = check(history.dir());
+    text.expect(
+        0,
+        &[
+            "quota node /zookeeper/quota/a/zookeeper_limits is malformed",
+            "\"byteHardLimit=1M\" is not key=number",
+        ],
+    );
+    text.expect(
+        0,
+        &["quota node /zookeeper/quota/zookeeper_limits is malformed: it is directly below", "2 warnings"],
+    );
+}
+
+#[test]
 fn orphans_beyond_the_listed_ones_are_counted() {
     let mut history = History::usual();
     for n in 0..25 {

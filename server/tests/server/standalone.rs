@@ -186,7 +186,7 @@ fn four_letter_words_have_the_forms_that_tools_parse() {
     assert_eq!(word(port, "ruok"), "imok");
     assert_eq!(word(port, "isro"), "rw");
     let srvr = word(port, "srvr");
-    assert!(srvr.starts_with("Zookeeper version: 3.9.6-"), "{srvr}");
+    assert!(srvr.starts_with("Zookeeper version: 3.10.0-"), "{srvr}");
     for line in [
         "Latency min/avg/max: ",
         "Received: ",
@@ -207,7 +207,7 @@ fn four_letter_words_have_the_forms_that_tools_parse() {
     assert_eq!(word(port, "wchs"), "1 connections watching 1 paths\nTotal watches:1\n");
     assert_eq!(word(port, "wchc"), format!("0x{:x}\n\t/x\n\n", client.session));
     assert_eq!(word(port, "wchp"), format!("/x\n\t0x{:x}\n\n", client.session));
-    assert!(word(port, "envi").starts_with("Environment:\nzookeeper.version=3.9.6-"));
+    assert!(word(port, "envi").starts_with("Environment:\nzookeeper.version=3.10.0-"));
     assert!(word(port, "dump").contains("Sessions with Ephemerals (0):"));
     assert!(word(port, "dirs").starts_with("datadir_size: "));
     assert_eq!(word(port, "crst"), "Connection stats reset.\n");
@@ -247,7 +247,7 @@ fn the_admin_port_answers_as_upstreams_and_tells_all_about_the_member() {
     assert_eq!(get("/commands/cons")["connections"][0]["session_id"], client.session);
     assert_eq!(get("/commands/stmk?traceMask=7")["tracemask"], 7);
     assert!(
-        get("/commands/environment")["zookeeper.version"].as_str().is_some_and(|v| v.starts_with("3.9.6"))
+        get("/commands/environment")["zookeeper.version"].as_str().is_some_and(|v| v.starts_with("3.10.0"))
     );
     let facts = member.facts().expect("facts");
     assert_eq!(facts["role"], "standalone");

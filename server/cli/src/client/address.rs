@@ -1,9 +1,28 @@
-//! Parses `-server`: `host:port,host:port/chroot` (upstream `ConnectStringParser`).
+//! Parses `-server`: `host:port,host:port/chroot` or `dns-srv://name/chroot` (upstream `ConnectStringParser`).
 
 use zk_core::znode::path::validate_path;
 
+use super::srv;
+
 /// The default port.
 const DEFAULT_PORT: u16 = 2181;
+const SRV_PREFIX: &str = "dns-srv://";
+
+/// A connect string.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct ConnectString {
+    hosts: Hosts,
+    /// Empty for the whole tree, otherwise a path.
+    pub(crate) chroot: String,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+enum Hosts {
+    /// Never empty.
+    Listed(Vec<(String, u16)>),
+    /// The name whose SRV records list the servers.
+    SrvName(String),
+}
 
 /// The servers, and the node that all paths are relative to.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -14,23 +33,46 @@ pub(crate) struct Servers {
     pub(crate) chroot: String,
 }
 
-impl Servers {
-    /// Parses the address.
-    ///
+impl ConnectString {
     /// # Errors
     /// A part is wrong. The text names it.
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
-        let (hosts, chroot) = text.split_at(text.find('/').unwrap_or(text.len()));
+        let after_prefix = text.trim_start().strip_prefix(SRV_PREFIX);
+        let rest = after_prefix.unwrap_or(text);
+        let (hosts, chroot) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
         let chroot = if chroot == "/" { "" } else { chroot };
         if !chroot.is_empty() {
             validate_path(chroot).map_err(|e| format!("{chroot}: {e}"))?;
         }
+
+        if after_prefix.is_some() {
+            let name = hosts.trim();
+            if name.is_empty() || name.contains([',', ':']) {
+                return Err(format!(
+                    "{text:?}: expected {SRV_PREFIX}NAME[/chroot], with one name and no port"
+                ));
+            }
+            return Ok(Self { hosts: Hosts::SrvName(name.to_owned()), chroot: chroot.to_owned() });
+        }
+
         let hosts = hosts.split(',').map(str::trim).filter(|host| !host.is_empty());
         let hosts = hosts.map(parse_host).collect::<Result<Vec<_>, _>>()?;
         if hosts.is_empty() {
             return Err(format!("{text:?} names no server: expected host:port[,host:port...][/chroot]"));
         }
-        Ok(Self { hosts, chroot: chroot.to_owned() })
+        Ok(Self { hosts: Hosts::Listed(hosts), chroot: chroot.to_owned() })
+    }
+
+    /// The servers that it names. For `dns-srv://`, this asks DNS.
+    ///
+    /// # Errors
+    /// DNS names no server. The text says why.
+    pub(crate) fn servers(&self) -> Result<Servers, String> {
+        let hosts = match &self.hosts {
+            Hosts::Listed(hosts) => hosts.clone(),
+            Hosts::SrvName(name) => srv::lookup(name)?,
+        };
+        Ok(Servers { hosts, chroot: self.chroot.clone() })
     }
 }
 
@@ -56,26 +98,35 @@ mod tests {
     use super::*;
 
     fn hosts(text: &str) -> Vec<(String, u16)> {
-        Servers::parse(text).expect("an address").hosts
+        ConnectString::parse(text).expect("an address").servers().expect("servers").hosts
     }
 
     #[test]
     fn hosts_ports_and_the_chroot_are_read() {
-        let read = Servers::parse("a:1,b, [::1]:3/app/x").expect("an address");
+        let read =
+            ConnectString::parse("a:1,b, [::1]:3/app/x").expect("an address").servers().expect("servers");
         assert_eq!(read.hosts, [("a".to_owned(), 1), ("b".to_owned(), 2181), ("::1".to_owned(), 3)]);
         assert_eq!(read.chroot, "/app/x");
-        assert_eq!(Servers::parse("a/").expect("an address").chroot, "");
+        assert_eq!(ConnectString::parse("a/").expect("an address").chroot, "");
         assert_eq!(hosts("::1"), [("::1".to_owned(), 2181)]);
         assert_eq!(hosts("[::1]"), [("::1".to_owned(), 2181)]);
     }
 
     #[test]
+    fn a_name_of_srv_records_can_have_a_chroot() {
+        let read = ConnectString::parse("dns-srv://_client._tcp.zoo/app").expect("an address");
+        assert_eq!((read.hosts, &*read.chroot), (Hosts::SrvName("_client._tcp.zoo".to_owned()), "/app"));
+    }
+
+    #[test]
     fn what_is_no_address_is_refused_with_its_part() {
-        let refused = |text: &str| Servers::parse(text).expect_err("no address");
+        let refused = |text: &str| ConnectString::parse(text).expect_err("no address");
         assert!(refused("").contains("names no server"));
         assert!(refused("a:1,b:x").starts_with("b:x: expected"));
         assert!(refused("a:0").starts_with("a:0: expected"));
         assert!(refused("[::1:1").contains("no closing ]"));
+        assert!(refused("dns-srv://a:2181").contains("no port"));
+        assert!(refused("dns-srv:///app").contains("one name"));
         assert!(refused("a/b/").starts_with("/b/: Path must not end"));
     }
 }

@@ -16,6 +16,7 @@ mod handshake;
 mod login;
 mod settings;
 mod shared;
+mod srv;
 mod stream;
 mod watches;
 
@@ -23,7 +24,7 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-pub(crate) use address::Servers;
+pub(crate) use address::{ConnectString, Servers};
 use bytes::Bytes;
 pub(crate) use error::Refusal;
 pub(crate) use event::Event;

@@ -35,6 +35,7 @@ mod login;
 mod long_work;
 mod meter;
 mod moving;
+mod operation_counts;
 mod output;
 mod pace;
 mod quick_reads;
@@ -59,6 +60,7 @@ pub use limits::{
 };
 pub use long_work::LongWork;
 pub use meter::Metered;
+pub use operation_counts::{CountedOperation, OperationCounts};
 pub use stats::{ConnInfo, EnsembleClaims, Latencies, Sizes, Tally};
 
 #[cfg(test)]

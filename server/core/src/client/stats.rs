@@ -7,6 +7,7 @@ use std::net::IpAddr;
 use foldhash::fast::FixedState;
 use zk_jute::{OpCode, SessionId};
 
+use super::operation_counts::OperationCounts;
 use crate::config::Rules;
 use crate::input::ConnId;
 use crate::time::{Instant, Now};
@@ -113,6 +114,7 @@ pub struct Tally {
     /// Answers to requests without a transaction, and with one.
     pub reads: Latencies,
     pub updates: Latencies,
+    pub operations: OperationCounts,
     pub ensembles: EnsembleClaims,
     /// How long requests waited for a place at the core, milliseconds; those that waited too long among them.
     pub queued: Latencies,
@@ -287,6 +289,7 @@ impl ConnStats {
         resettable.last_response_ms = now.wall_ms;
         resettable.last_latency = latency;
         resettable.latency.add(latency);
+        self.tally.operations.add(op);
         if has_transaction(op) { &mut self.tally.updates } else { &mut self.tally.reads }.add(latency);
     }
 

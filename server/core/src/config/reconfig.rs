@@ -87,7 +87,7 @@ fn changed(present: &Membership, change: &Change<'_>, rules: &Rules) -> Result<M
         let id = parse_id(key.trim().rsplit('.').next().unwrap_or_default())?;
         let line = ServerLine::parse(line.trim(), rules.multi_address)
             .map_err(|why| format!("server.{id}: {why}"))?;
-        if line.client.is_none() {
+        if line.client_addresses().next().is_none() {
             return Err(format!("server.{id}: a client port must follow, behind a semicolon"));
         }
         next.members.insert(id, Member::new(id, line));

@@ -1,4 +1,7 @@
-//! The value of `server.N=`: `host:quorum:election[:role][|...][;[clienthost:]clientport]` (upstream `QuorumServer`).
+//! The value of `server.N=` (upstream `QuorumServer`): `host:quorum:election[:role][|...][;CLIENT[;SECURE]]`.
+//!
+//! `CLIENT` and `SECURE` are the addresses for clients without and with TLS, each as `[host:]port`. A member that serves only
+//! TLS has an empty `CLIENT`, as in `zk1:2888:3888;;2281`.
 //!
 //! Hosts stay the strings they are (invariant 12): they are resolved at each connection attempt, and two members are
 //! the same member if their strings are.
@@ -46,20 +49,30 @@ pub struct ServerLine {
     pub voter: bool,
     /// Where this member serves clients, if the line says so.
     pub client: Option<HostPort>,
+    /// Where it serves clients with TLS, if the line says so.
+    pub secure_client: Option<HostPort>,
 }
 
-const FORM: &str = "expected host:quorumPort:electionPort[:participant|observer][;[clientHost:]clientPort], \
-                    several addresses joined by |";
+const FORM: &str = "expected host:quorumPort:electionPort[:participant|observer][;[clientHost:]clientPort]\
+                    [;[clientHost:]secureClientPort], several addresses joined by |";
 
 impl ServerLine {
     /// Reads the text after `server.N=`. The error says what is wrong and what is allowed.
     pub fn parse(text: &str, multi_address: bool) -> Result<Self, String> {
-        let text = text.trim_end_matches(';');
-        let (servers, client) = match text.split_once(';') {
-            Some((servers, client)) => (servers, Some(parse_client(client)?)),
-            None => (text, None),
-        };
-        let mut line = Self { quorum: Vec::new(), election: Vec::new(), voter: true, client };
+        let mut parts = text.trim_end_matches(';').split(';');
+        let servers = parts.next().unwrap_or_default();
+        let client = parse_client(parts.next())?;
+        let secure_client = parse_client(parts.next())?;
+        if parts.next().is_some() {
+            return Err(format!("{text:?}: {FORM}"));
+        }
+        if let (Some(plain), Some(secure)) = (&client, &secure_client)
+            && plain.port == secure.port
+        {
+            return Err(format!("client port and secure client port must differ, both are {}", plain.port));
+        }
+
+        let mut line = Self { quorum: Vec::new(), election: Vec::new(), voter: true, client, secure_client };
         let mut role = None;
         for address in servers.split('|') {
             let this = line.add_address(address.trim())?;
@@ -91,7 +104,12 @@ impl ServerLine {
     /// Addresses that no other member may have: all but wildcards, and those of clients that every machine has.
     pub fn own_addresses(&self) -> impl Iterator<Item = &HostPort> {
         let members = self.quorum.iter().chain(&self.election).filter(|address| !address.is_wildcard());
-        members.chain(self.client.iter().filter(|address| !address.is_local()))
+        members.chain(self.client_addresses().filter(|address| !address.is_local()))
+    }
+
+    /// The addresses for clients, without and with TLS.
+    pub fn client_addresses(&self) -> impl Iterator<Item = &HostPort> {
+        self.client.iter().chain(&self.secure_client)
     }
 
     /// Adds one `host:quorum:election[:role]`; the role, if given, is true for a participant.
@@ -123,9 +141,11 @@ impl fmt::Display for ServerLine {
             write!(f, "{separator}{quorum}:{}", election.port)?;
         }
         f.write_str(if self.voter { ":participant" } else { ":observer" })?;
-        match &self.client {
-            Some(client) => write!(f, ";{client}"),
-            None => Ok(()),
+        match (&self.client, &self.secure_client) {
+            (None, None) => Ok(()),
+            (Some(client), None) => write!(f, ";{client}"),
+            (None, Some(secure)) => write!(f, ";;{secure}"),
+            (Some(client), Some(secure)) => write!(f, ";{client};{secure}"),
         }
     }
 }
@@ -145,13 +165,15 @@ fn parse_port(text: &str) -> Result<u16, String> {
     }
 }
 
-fn parse_client(text: &str) -> Result<HostPort, String> {
-    let text = text.trim();
-    if !text.contains(':') {
-        return Ok(HostPort { host: "0.0.0.0".to_owned(), port: parse_port(text)? });
+/// Reads `[host:]port`. None if the line leaves this part out, or empty.
+fn parse_client(part: Option<&str>) -> Result<Option<HostPort>, String> {
+    let text = part.unwrap_or_default().trim();
+    if text.is_empty() {
+        return Ok(None);
     }
-    let (host, port) = split_host(text)?;
-    Ok(HostPort { host: host.to_owned(), port: parse_port(port)? })
+
+    let (host, port) = if text.contains(':') { split_host(text)? } else { ("0.0.0.0", text) };
+    Ok(Some(HostPort { host: host.to_owned(), port: parse_port(port)? }))
 }
 
 /// Host and what follows its colon; an IPv6 address stands in brackets.

@@ -3,15 +3,20 @@
 
 use std::collections::BTreeSet;
 
-use super::properties;
+use super::{ServerLine, properties};
 
-/// The text of `zoo.cfg` with `dynamicConfigFile=pointer` in place of the members it names. The client port goes too if
-/// the member's line in the dynamic file has it (`client_in_line`), because the two would have to stay equal.
-pub fn with_pointer(text: &str, pointer: &str, client_in_line: bool) -> String {
-    let moved = |key: &str| {
-        let families = ["server.", "group", "weight", "dynamicConfigFile", "peerType"];
-        families.iter().any(|family| key.starts_with(family))
-            || client_in_line && ["clientPort", "clientPortAddress"].contains(&key)
+/// The text of `zoo.cfg` with `dynamicConfigFile=pointer` in place of the members it names. The keys of a client port go too
+/// if the member's `own_line` in the dynamic file has that port, because the two would have to stay equal.
+pub fn with_pointer(text: &str, pointer: &str, own_line: Option<&ServerLine>) -> String {
+    let moved = |key: &str| match key {
+        "clientPort" | "clientPortAddress" => own_line.is_some_and(|line| line.client.is_some()),
+        "secureClientPort" | "secureClientPortAddress" => {
+            own_line.is_some_and(|line| line.secure_client.is_some())
+        }
+        _ => {
+            let families = ["server.", "group", "weight", "dynamicConfigFile", "peerType"];
+            families.iter().any(|family| key.starts_with(family))
+        }
     };
     let found = properties::parse("zoo.cfg", text);
     let dropped: BTreeSet<usize> =
@@ -44,9 +49,17 @@ mod tests {
     fn members_make_room_for_the_pointer_and_everything_else_stays() {
         let kept = "# ours\ntickTime=2000\nclientPort=2181\nclientPortListenBacklog=9\n\n# kept\ndataDir=/d\n\
                     dynamicConfigFile=/c/zoo.cfg.dynamic.5\n";
-        let edited = with_pointer(TEXT, "/c/zoo.cfg.dynamic.5", false);
+        let edited = with_pointer(TEXT, "/c/zoo.cfg.dynamic.5", None);
         assert_eq!(edited, kept);
-        let next = with_pointer(&edited, "/c/zoo.cfg.dynamic.6", true);
+        let line = ServerLine::parse("a:1:2;2181", false).expect("a line");
+        let next = with_pointer(&edited, "/c/zoo.cfg.dynamic.6", Some(&line));
         assert_eq!(next, kept.replace("clientPort=2181\n", "").replace("dynamic.5", "dynamic.6"));
+    }
+
+    #[test]
+    fn a_secure_port_in_the_line_replaces_only_its_own_keys() {
+        let line = ServerLine::parse("a:1:2;;2281", false).expect("a line");
+        let text = "clientPort=2181\nsecureClientPort=2281\nsecureClientPortAddress=a\n";
+        assert_eq!(with_pointer(text, "d", Some(&line)), "clientPort=2181\ndynamicConfigFile=d\n");
     }
 }

@@ -317,6 +317,32 @@ mod tests {
         }
     }
 
+    /// Upstream's CVE-2026-100252.
+    #[test]
+    fn a_client_that_names_another_authorization_id_keeps_its_own_identity() {
+        let service = Service::Client;
+        let (realm, uri) = (service.realm(), service.uri());
+        let mut server = DigestServer::new(service, credentials("bob", "secret"), "n".to_owned());
+        assert!(matches!(server.evaluate(b""), Ok(Answer::Challenge(_))));
+
+        let proof = Proof {
+            user: "bob",
+            password: "secret",
+            realm,
+            nonce: "n",
+            cnonce: "c",
+            authzid: Some("super"),
+            uri: &uri,
+        };
+        let response = format!(
+            r#"username="bob",realm="{realm}",nonce="n",nc={FIRST_USE},cnonce="c",digest-uri="{uri}",authzid="super",response={}"#,
+            proof.of(Side::Client)
+        );
+        assert!(
+            matches!(server.evaluate(response.as_bytes()), Ok(Answer::Done { user, .. }) if &*user == "bob")
+        );
+    }
+
     #[test]
     fn nonsense_is_an_error_and_ends_the_exchange() {
         let all = credentials("bob", "secret");

@@ -48,7 +48,11 @@ impl DataTree {
             }
         };
         let data_len = data.map_or(0, <[u8]>::len);
-        self.note_owner(|| path.clone(), EphemeralType::of(owner));
+        let kind = EphemeralType::of(owner);
+        self.note_owner(|| path.clone(), kind);
+        if let EphemeralType::Ttl(_) = kind {
+            self.ttl_counts.created += 1;
+        }
         if is_high(parent_cversion) {
             self.note_counter(crate::znode::path::parent(path).unwrap_or(ROOT), parent_cversion);
         }
@@ -160,7 +164,10 @@ impl DataTree {
         match kind {
             EphemeralType::Void => {}
             EphemeralType::Container => _ = self.containers.remove(path),
-            EphemeralType::Ttl(_) => _ = self.ttls.remove(path),
+            EphemeralType::Ttl(_) => {
+                self.ttls.remove(path);
+                self.ttl_counts.deleted += 1;
+            }
             EphemeralType::Session(session) => {
                 let Some(paths) = self.ephemerals.get_mut(&session) else { return };
                 paths.remove(path);

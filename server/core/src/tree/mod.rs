@@ -73,7 +73,7 @@ pub use lineage::Outline;
 pub(crate) use meta::client_stat;
 pub use node::Node;
 pub(crate) use plain_read::PlainRead;
-pub use quota::{QuotaError, StatsTrack};
+pub use quota::{QuotaError, StatsTrack, check_quota_node};
 pub(crate) use quota_roots::QuotaRoots;
 pub use read::process_read;
 pub use read_context::{ReadContext, ReadReply};
@@ -91,6 +91,13 @@ const ZOOKEEPER_NODE: &str = "/zookeeper";
 type OrdMap<K, V> = GenericOrdMap<K, V, DefaultSharedPtr>;
 type PathSet = GenericOrdSet<Arc<str>, DefaultSharedPtr>;
 
+/// How many nodes with a time to live the transactions have created and deleted since the tree was loaded from a snapshot.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+pub struct TtlCounts {
+    pub created: u64,
+    pub deleted: u64,
+}
+
 /// The database of one member. `clone` is O(1) and gives an image that never changes.
 #[derive(Clone)]
 pub struct DataTree {
@@ -105,6 +112,7 @@ pub struct DataTree {
     ephemerals: OrdMap<SessionId, PathSet>,
     containers: PathSet,
     ttls: PathSet,
+    ttl_counts: TtlCounts,
     /// Some may no longer exist.
     high_counters: PathSet,
     quotas: QuotaRoots,
@@ -303,6 +311,10 @@ impl DataTree {
         self.ttls.iter()
     }
 
+    pub const fn ttl_counts(&self) -> TtlCounts {
+        self.ttl_counts
+    }
+
     /// The paths after `after` of the containers or, with `ttls`, of the nodes with a time to live.
     pub(crate) fn expiring_after(
         &self,
@@ -363,6 +375,7 @@ impl DataTree {
             ephemerals: OrdMap::default(),
             containers: PathSet::default(),
             ttls: PathSet::default(),
+            ttl_counts: TtlCounts::default(),
             high_counters: PathSet::default(),
             quotas: QuotaRoots::default(),
             digest_log: Arc::default(),

@@ -17,12 +17,28 @@ use crate::znode::path;
 const LIMIT_NODE: &str = "zookeeper_limits";
 pub(super) const STAT_NODE: &str = "zookeeper_stats";
 
-/// Text in a limit or statistics node that is not of the form `key=number,...`.
+/// What is wrong with a limit or statistics node.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("quota text {text:?}: {part:?} is not key=number")]
-pub struct QuotaError {
-    text: String,
-    part: String,
+pub enum QuotaError {
+    #[error("quota text {text:?}: {part:?} is not key=number")]
+    Malformed { text: String, part: String },
+    #[error("its data is null")]
+    Null,
+    #[error("it is directly below {QUOTA_NODE}, so it belongs to no path")]
+    NoPath,
+}
+
+/// Checks a node that may be a limit or statistics node, by the rules of upstream 3.10. Any other node passes.
+///
+/// Older Java servers cannot start with a node that breaks these rules (CVE-2026-100300).
+pub fn check_quota_node(path: &str, data: Option<&[u8]>) -> Result<(), QuotaError> {
+    if !path::is_under(path, QUOTA_NODE) || !matches!(path::name(path), LIMIT_NODE | STAT_NODE) {
+        return Ok(());
+    }
+    if quota_of(path).is_none() {
+        return Err(QuotaError::NoPath);
+    }
+    StatsTrack::parse(Some(data.ok_or(QuotaError::Null)?)).map(drop)
 }
 
 /// The numbers of a limit or statistics node. A number that is not there is -1: no limit.
@@ -36,22 +52,20 @@ impl StatsTrack {
     pub fn parse(data: Option<&[u8]>) -> Result<Self, QuotaError> {
         let text = String::from_utf8_lossy(data.unwrap_or_default());
         let mut track = Self::default();
-        if text.is_empty() {
-            return Ok(track);
+        for part in parts(&text) {
+            let (name, number) = parse_pair(part)
+                .ok_or_else(|| QuotaError::Malformed { text: text.to_string(), part: part.to_owned() })?;
+            track.values.insert(name.to_owned(), number);
         }
-        // Java's split drops what is empty at the end, and takes runs of separators as one.
-        let trimmed = text.trim_end_matches([',', ';']);
-        let mut parts =
-            trimmed.split([',', ';']).enumerate().filter(|(at, part)| *at == 0 || !part.is_empty());
-        parts.try_for_each(|(_, part)| {
-            let wrong = || QuotaError { text: text.to_string(), part: part.to_owned() };
-            let (name, rest) = part.split_once('=').ok_or_else(wrong)?;
-            let number = rest.split('=').next().unwrap_or_default();
-            let number = if number.is_empty() && rest.contains(|c| c != '=') { "-1" } else { number };
-            track.values.insert(name.to_owned(), number.parse().map_err(|_| wrong())?);
-            Ok(())
-        })?;
         Ok(track)
+    }
+
+    /// Reads the pairs that are well-formed. An earlier release accepted any text, and one bad pair must not turn off the
+    /// other limits.
+    fn parse_valid_pairs(data: Option<&[u8]>) -> Self {
+        let text = String::from_utf8_lossy(data.unwrap_or_default());
+        let values = parts(&text).filter_map(parse_pair).map(|(name, number)| (name.to_owned(), number));
+        Self { values: values.collect() }
     }
 
     /// Nodes: the soft limit, or the count.
@@ -91,6 +105,23 @@ impl StatsTrack {
     }
 }
 
+/// Splits as Java does: a run of separators counts as one, and only the first part can be empty.
+fn parts(text: &str) -> impl Iterator<Item = &str> {
+    let text = text.trim_end_matches([',', ';']);
+    let parts = text.split_terminator([',', ';']).enumerate();
+    parts.filter(|(at, part)| *at == 0 || !part.is_empty()).map(|(_, part)| part)
+}
+
+/// Reads `name=number`. As upstream, it ignores what follows a second `=`.
+fn parse_pair(part: &str) -> Option<(&str, i64)> {
+    let mut fields = part.trim_end_matches('=').split('=');
+    let (name, number) = (fields.next()?, fields.next()?);
+    if name.is_empty() {
+        return None;
+    }
+    Some((name, if number.is_empty() { -1 } else { number.parse().ok()? }))
+}
+
 impl fmt::Display for StatsTrack {
     /// Count first, bytes second, then an extra `=` that hides the rest from parsers older than 3.5.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -124,7 +155,7 @@ impl DataTree {
         let Some(root) = self.quota_root(path) else { return Ok(()) };
         let track = |name: &str| {
             let node = self.node(&format!("{QUOTA_NODE}{root}/{name}"))?;
-            StatsTrack::parse(node.data()).ok()
+            Some(StatsTrack::parse_valid_pairs(node.data()))
         };
         let (Some(limits), Some(now)) = (track(LIMIT_NODE), track(STAT_NODE)) else { return Ok(()) };
         let passes =
@@ -179,7 +210,7 @@ impl DataTree {
     fn add_to_quota(&mut self, path: &str, bytes: i64, nodes: i64) {
         let Some(root) = self.quota_root(path) else { return };
         let stat = format!("{QUOTA_NODE}{root}/{STAT_NODE}");
-        // What cannot be read stays as it is: a client may have written anything there.
+        // What cannot be read stays as it is: an earlier release let clients write anything there.
         if let Some(Ok(track)) = self.node(&stat).map(|node| StatsTrack::parse(node.data())) {
             let (count, sum) = (track.count().wrapping_add(nodes), track.bytes().wrapping_add(bytes));
             self.put_track(&stat, &track.with_counts(count, sum));

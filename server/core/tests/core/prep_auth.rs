@@ -246,3 +246,17 @@ fn an_acl_grows_no_further_than_a_transaction_can_hold() {
     let fixed = fixup_acl(&ids, Some(&acl), &Rules::default());
     assert_eq!(fixed.map(|acl| acl.len()), Err(ErrorCode::MarshallingError));
 }
+
+/// Upstream's CVE-2026-100235.
+#[test]
+fn a_write_behind_an_uncommitted_set_acl_needs_the_new_permission() {
+    let mut leader = Leader::new();
+    leader.ok(&create("/a"));
+
+    assert_eq!(leader.code(&set_acl("/a", vec![acl(31, "digest", "owner:hash")], -1)), 0);
+    for write in
+        [set_data("/a", b"x", -1), create("/a/child"), set_acl("/a", vec![acl(31, "world", "anyone")], -1)]
+    {
+        assert_eq!(leader.code(&write), n(ErrorCode::NoAuth), "{write:?}");
+    }
+}

@@ -283,13 +283,13 @@ fn a_hard_quota_refuses_only_when_quotas_are_enforced() {
         let mut leader = Leader::with_rules(Rules { enforce_quota, ..Rules::default() });
         leader.ok(&create("/q"));
         leader.ok(&create("/zookeeper/quota/q"));
-        leader.ok(&create("/zookeeper/quota/q/zookeeper_limits"));
+        leader.ok(&create_with("/zookeeper/quota/q/zookeeper_limits", Some(b"")));
         leader.ok(&set_data(
             "/zookeeper/quota/q/zookeeper_limits",
             b"count=-1,bytes=-1=;countHardLimit=2;byteHardLimit=10",
             -1,
         ));
-        leader.ok(&create("/zookeeper/quota/q/zookeeper_stats"));
+        leader.ok(&create_with("/zookeeper/quota/q/zookeeper_stats", Some(b"")));
         leader.ok(&create("/q/one"));
         assert_eq!(leader.code(&create("/q/two")), code);
         assert_eq!(leader.code(&set_data("/q", b"0123456789a", -1)), code);

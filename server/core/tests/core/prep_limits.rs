@@ -1,12 +1,15 @@
 //! The guard for memory and disk, and hard quotas. Both count writes in flight.
 
 use zk_core::config::Rules;
-use zk_jute::ErrorCode::{NodeExists, QuotaExceeded, SystemError};
+use zk_jute::ErrorCode::{BadArguments, NodeExists, QuotaExceeded, SystemError};
 use zk_jute::records::Acl;
 use zk_jute::request::Request;
+use zk_jute::txn::Txn;
 
 use crate::dice::Dice;
 use crate::prep_support::*;
+
+const LIMITS: &str = "/zookeeper/quota/q/zookeeper_limits";
 
 fn fill(leader: &mut Leader, below: &str, code: zk_jute::ErrorCode) -> usize {
     let codes: Vec<i32> = (0..2000).map(|index| leader.code(&create(&format!("{below}/{index}")))).collect();
@@ -68,16 +71,56 @@ fn a_full_disk_allows_the_same_writes() {
 
 fn with_quota(limits: &'static [u8]) -> Leader {
     let mut leader = Leader::with_rules(Rules { enforce_quota: true, ..Rules::default() });
-    for path in [
-        "/q",
-        "/zookeeper/quota/q",
-        "/zookeeper/quota/q/zookeeper_limits",
-        "/zookeeper/quota/q/zookeeper_stats",
-    ] {
-        leader.ok(&create(path));
-    }
-    leader.ok(&set_data("/zookeeper/quota/q/zookeeper_limits", limits, -1));
+    leader.ok(&create("/q"));
+    leader.ok(&create("/zookeeper/quota/q"));
+    leader.ok(&create_with(LIMITS, Some(limits)));
+    leader.ok(&create_with("/zookeeper/quota/q/zookeeper_stats", Some(b"")));
     leader
+}
+
+/// Fault: one bad number was committed, and turned off all hard limits of the path.
+#[test]
+fn a_malformed_quota_node_is_refused() {
+    let mut leader = with_quota(b"count=-1,bytes=-1=;countHardLimit=10");
+    leader.ok(&create("/zookeeper/quota/new"));
+
+    for refused in [
+        set_data(LIMITS, b"count=-1,bytes=-1=;countHardLimit=10;byteHardLimit=1M", -1),
+        set_data("/zookeeper/quota/q/zookeeper_stats", b"=1", -1),
+        create_with("/zookeeper/quota/new/zookeeper_limits", Some(b"count")),
+        create_with("/zookeeper/quota/new/zookeeper_limits", None),
+        create_with("/zookeeper/quota/zookeeper_limits", Some(b"count=1")),
+    ] {
+        assert_eq!(leader.code(&refused), n(BadArguments), "{refused:?}");
+        assert_eq!(multi_codes(&leader.ask(&Request::Multi(vec![refused]))), Some(vec![n(BadArguments)]));
+    }
+    leader.ok(&create_with("/q/zookeeper_limits", Some(b"an ordinary node")));
+}
+
+/// Applies a `setData` that no leader has checked, as the log of an earlier release may have it.
+fn apply_unchecked(leader: &mut Leader, path: &str, data: &'static [u8], version: i32) {
+    let mut logged = leader.ask(&set_data(path, b"", -1));
+    logged.txn = Txn::SetData { path: path.into(), data: Some(data.into()), version };
+    logged.digest = None;
+    leader.apply_instead(&logged);
+}
+
+#[test]
+fn the_valid_limits_of_a_malformed_quota_node_still_count() {
+    let mut leader = with_quota(b"");
+    apply_unchecked(&mut leader, LIMITS, b"count=-1,bytes=-1=;countHardLimit=3;byteHardLimit=1M", 1);
+    assert_eq!(fill(&mut leader, "/q", QuotaExceeded), 2);
+}
+
+/// Fault: the version -1 means "any", so two writes that expected it both succeeded.
+#[test]
+fn a_version_goes_from_minus_two_to_zero() {
+    let mut leader = Leader::new();
+    leader.ok(&create("/v"));
+    apply_unchecked(&mut leader, "/v", b"", -2);
+
+    let logged = leader.ask(&set_data("/v", b"", -2));
+    assert!(matches!(logged.txn, Txn::SetData { version: 0, .. }), "{logged:?}");
 }
 
 /// Fault: pipelined creates made up to 1,000 nodes below a hard limit of 10.

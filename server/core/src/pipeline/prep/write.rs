@@ -14,7 +14,9 @@ use super::overlay::NodeRecord;
 use crate::pipeline::auth::fixup_acl;
 use crate::pipeline::counter;
 use crate::pipeline::path::{parent_for_create, parent_for_delete, validate};
-use crate::tree::{CHROOTS_NODE, CONFIG_NODE, CONTAINER_OWNER, EphemeralType, chroot_record};
+use crate::tree::{
+    CHROOTS_NODE, CONFIG_NODE, CONTAINER_OWNER, EphemeralType, check_quota_node, chroot_record,
+};
 use crate::znode::{SharedAcl, check_acl, path};
 
 /// Data version of the configuration's node, which has its own version in its text.
@@ -65,6 +67,7 @@ impl Step<'_> {
         if matches!(parent.ephemeral_type(), EphemeralType::Session(_)) {
             return Err(ErrorCode::NoChildrenForEphemerals);
         }
+        check_quota_node(&path, create.data.as_deref()).map_err(|_| ErrorCode::BadArguments)?;
         // The node that raises a counter goes again in the same multi.
         let wanted = counter::wanted(&self.request.auth, &path);
         if wanted.is_none() {
@@ -195,6 +198,7 @@ impl Step<'_> {
         let node = self.node(path)?;
         self.check_acl(&node, perms::WRITE)?;
         self.check_record(path)?;
+        check_quota_node(path, data.map(|data| &**data)).map_err(|_| ErrorCode::BadArguments)?;
         self.check_quota(path, data, node.data_len, 0)?;
         let version = next_version(node.stat.version, version)?;
         let mut after = node.clone().with_data(path, data.map(|data| &**data));
@@ -333,9 +337,14 @@ fn create_txn(
 
 /// The version after a change, if the one that the client expects (-1: any) is the current one.
 const fn next_version(current: i32, expected: i32) -> Result<i32, ErrorCode> {
-    if expected == -1 || expected == current {
-        Ok(current.wrapping_add(1))
-    } else {
-        Err(ErrorCode::BadVersion)
+    const ANY: i32 = -1;
+    if expected != ANY && expected != current {
+        return Err(ErrorCode::BadVersion);
+    }
+
+    // No node gets the version -1, because a client could not ask for exactly that version (ZOOKEEPER-4743).
+    match current.wrapping_add(1) {
+        ANY => Ok(0),
+        next => Ok(next),
     }
 }

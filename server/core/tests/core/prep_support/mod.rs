@@ -120,6 +120,13 @@ impl Leader {
         Some(applied)
     }
 
+    /// Commits `txn` in place of the only outstanding transaction, as if a leader with other checks had proposed it.
+    pub(crate) fn apply_instead(&mut self, txn: &LoggedTxn) {
+        assert_eq!(self.outstanding.len(), 1);
+        self.outstanding[0] = txn.clone();
+        self.commit_all();
+    }
+
     pub(crate) fn commit_all(&mut self) -> Vec<Applied> {
         std::iter::from_fn(|| self.commit_one()).collect()
     }
@@ -144,6 +151,11 @@ pub(crate) fn create_flags(path: &str, flags: i32) -> Request {
 pub(crate) fn create_as(op: OpCode, path: &str, flags: i32, acl: Option<Vec<Acl>>) -> Request {
     let data = Some(Bytes::from_static(b"data"));
     Request::Create(CreateRequest { op, path: path.into(), data, acl, flags, ttl: 0 })
+}
+
+pub(crate) fn create_with(path: &str, data: Option<&'static [u8]>) -> Request {
+    let Request::Create(create) = create(path) else { unreachable!() };
+    Request::Create(CreateRequest { data: data.map(Bytes::from_static), ..create })
 }
 
 pub(crate) fn create_ttl(path: &str, flags: i32, ttl: i64) -> Request {

@@ -1,0 +1,116 @@
+//! The addresses of the two ports for clients. Each comes from the server line of this member, or from keys of its own.
+
+use std::net::ToSocketAddrs as _;
+
+use zk_core::config::{HostPort, ServerLine};
+
+use super::source::Settings;
+use super::tls_side::Side;
+
+/// The server line of this member.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct OwnLine<'a> {
+    pub(super) line: &'a ServerLine,
+    /// A reconfiguration has replaced the members of `zoo.cfg`, so the keys there may be out of date.
+    pub(super) is_reconfigured: bool,
+}
+
+/// The address for clients without TLS.
+pub(super) fn read_plain_address(settings: &mut Settings, own: Option<OwnLine<'_>>) -> Option<HostPort> {
+    let by_keys = read_keys(settings, "clientPort", "clientPortAddress");
+    let Some(OwnLine { line: ServerLine { client: Some(by_line), .. }, is_reconfigured }) = own else {
+        return by_keys;
+    };
+
+    check_agreement(settings, "clientPort", by_keys.as_ref(), by_line, is_reconfigured);
+    Some(by_line.clone())
+}
+
+/// The address for clients with TLS.
+pub(super) fn read_secure_address(settings: &mut Settings, own: Option<OwnLine<'_>>) -> Option<HostPort> {
+    const KEY_STORE: &str = "ssl.keyStore.location";
+    let by_keys = read_keys(settings, "secureClientPort", "secureClientPortAddress");
+    let Some(OwnLine { line: ServerLine { secure_client: Some(by_line), .. }, is_reconfigured }) = own else {
+        return by_keys;
+    };
+
+    // A `reconfig` can give the port to a member that has no certificate. That must not keep the member from its next start.
+    let has_no_tls = !settings.asks_for_tls(Side::Client) && settings.raw(KEY_STORE).is_none();
+    if has_no_tls && settings.flag("reconfigEnabled") {
+        let text = format!(
+            "{KEY_STORE} is not set, so the secure port {by_line} of this server's line stays closed"
+        );
+        settings.warn(settings.place(KEY_STORE), text);
+        return None;
+    }
+
+    check_agreement(settings, "secureClientPort", by_keys.as_ref(), by_line, is_reconfigured);
+    settings.line_has_secure_port = true;
+    Some(by_line.clone())
+}
+
+pub(super) fn check_client_ports(
+    settings: &mut Settings,
+    plain: Option<&HostPort>,
+    secure: Option<&HostPort>,
+) {
+    match (plain, secure) {
+        // After an error, a port may be missing only because its line was refused.
+        (None, None) if settings.errors.is_empty() => {
+            let text = "clientPort is not set: no clients can connect".to_owned();
+            settings.warn(settings.place("clientPort"), text);
+        }
+        (Some(plain), Some(secure)) if plain.port == secure.port => {
+            let text = format!("secureClientPort {} is the clientPort too: they must differ", secure.port);
+            settings.error(settings.place("secureClientPort"), text);
+        }
+        _ => {}
+    }
+}
+
+fn read_keys(settings: &mut Settings, port_key: &str, host_key: &str) -> Option<HostPort> {
+    // As upstream, port 0 means that the port is not set.
+    let port = settings.number_if_set(port_key);
+    let lacks_port = port == Some(0) || settings.raw(port_key).is_none();
+    if lacks_port && settings.raw(host_key).is_some() {
+        settings
+            .error(settings.place(host_key), format!("{host_key} is set but {port_key} is not: 1 to 65535"));
+    }
+
+    let port = u16::try_from(port?).ok().filter(|port| *port > 0)?;
+    Some(HostPort { host: settings.text_or_default(host_key), port })
+}
+
+/// Reports it if `key` and the server line name different addresses for one port.
+fn check_agreement(
+    settings: &mut Settings,
+    key: &str,
+    by_keys: Option<&HostPort>,
+    by_line: &HostPort,
+    is_reconfigured: bool,
+) {
+    let Some(by_keys) = by_keys else { return };
+    if by_keys.port == by_line.port && (by_keys.is_wildcard() || is_same_address(by_keys, by_line)) {
+        return;
+    }
+
+    let place = settings.place(key);
+    if is_reconfigured {
+        settings.warn(place, format!("{key} says {by_keys}, a reconfiguration {by_line}, which wins"));
+    } else {
+        settings.error(place, format!("{key} says {by_keys}, this server's line {by_line}: they must agree"));
+    }
+}
+
+/// True if both are equal, or resolve to the same address.
+fn is_same_address(one: &HostPort, other: &HostPort) -> bool {
+    if one == other {
+        return true;
+    }
+
+    let resolved = |at: &HostPort| {
+        (at.host.as_str(), at.port).to_socket_addrs().into_iter().flatten().collect::<Vec<_>>()
+    };
+    let others = resolved(other);
+    resolved(one).iter().any(|address| others.contains(address))
+}
