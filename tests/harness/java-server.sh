@@ -9,20 +9,29 @@
 #   java-server.sh stop PIDFILE [SIG]   stop by pid (TERM unless SIG says otherwise) and wait until it is gone
 #
 # ZKE_JVM_OPTS holds JVM options (default -Xmx512m). CFG is an upstream zoo.cfg, of a single server or of a member.
+# ZKE_JAVA_RELEASE=previous selects PREVIOUS_ZOOKEEPER_VERSION of versions.env.
 set -euo pipefail
 . "$(dirname "$0")/common.sh"
 
+POM=$HARNESS_DIR/java/pom.xml
+if [ "${ZKE_JAVA_RELEASE:-}" = previous ]; then
+  ZOOKEEPER_VERSION=$PREVIOUS_ZOOKEEPER_VERSION
+  POM=$HARNESS_DIR/java/pom-previous.xml
+  JAVA_DIR=$ZKE_CACHE/zookeeper-$ZOOKEEPER_VERSION
+  JAVA_LIB=$JAVA_DIR/lib
+fi
+
 fetch_jars() {
-  say "fetching the Java server $ZOOKEEPER_VERSION and Curator $CURATOR_VERSION with Maven"
-  mvn -q -B -f "$HARNESS_DIR/java/pom.xml" \
+  say "fetching the Java server $ZOOKEEPER_VERSION with Maven"
+  mvn -q -B -f "$POM" \
     -Dzookeeper.version="$ZOOKEEPER_VERSION" -Dcurator.version="$CURATOR_VERSION" \
     dependency:copy-dependencies -DoutputDirectory="$1/lib" &&
-    cp "$HARNESS_DIR/java/pom.xml" "$1/lib/pom.xml"
+    cp "$POM" "$1/lib/pom.xml"
 }
 
 # A copy of the POM marks what was fetched: another POM of the same version fetches anew.
 jars() {
-  cmp -s "$HARNESS_DIR/java/pom.xml" "$JAVA_DIR/lib/pom.xml" || rm -rf "$JAVA_DIR"
+  cmp -s "$POM" "$JAVA_DIR/lib/pom.xml" || rm -rf "$JAVA_DIR"
   fill "$JAVA_DIR" fetch_jars || die "the jars of the Java server could not be fetched"
   [ -e "$CLASSES" ] && return 0
   local scratch
@@ -45,6 +54,7 @@ initLimit=10
 syncLimit=5
 standaloneEnabled=false
 server.1=$host:42888:43888;$host:42181
+admin.enableServer=true
 admin.serverAddress=$host
 admin.serverPort=48080
 CFG
@@ -103,7 +113,7 @@ run) run "$2" ;;
 start) start "$2" "$3" ;;
 stop) stop "$2" "${3:-TERM}" ;;
 *)
-  sed -n '2,12p' "$0"
+  sed -n '2,13p' "$0"
   exit 2
   ;;
 esac

@@ -100,6 +100,9 @@ def test_every_admin_command_has_the_same_fields_and_values(pair):
         expected, found = (command(member, name) for member in pair)
         if name == "monitor":
             expected, found = ({key: answer[key] for key in COUNTED} for answer in (expected, found))
+        if name == "environment":
+            # Our server also has the names of 3.9 for these.
+            expected |= {key.replace("jvm.", "os."): value for key, value in expected.items() if key.startswith("jvm.memory.") and pair[1].impl != JAVA}
         if name in ("environment", "system_properties"):
             # Java's own; both tell of the same things under the same names.
             expected, found = ({key: "" for key in answer if name == "environment" or key == "command"} for answer in (expected, found))

@@ -9,7 +9,7 @@ from urllib.request import Request, urlopen
 import pytest
 from zkharness.agents import Operated
 from zkharness.clients import client
-from zkharness.servers import JAVA, member_facts, wait_until
+from zkharness.servers import JAVA_SERVERS, member_facts, wait_until
 
 
 def server_lines(member):
@@ -17,8 +17,9 @@ def server_lines(member):
 
 
 @pytest.mark.full
-def test_it_finds_a_late_leader_at_once_and_ignores_logged_reconfigurations(make_ensemble, tmp_path):
-    old = make_ensemble([JAVA] * 2, {"reconfigEnabled": "true", "skipACL": "yes"})
+@pytest.mark.parametrize("java", JAVA_SERVERS)
+def test_it_finds_a_late_leader_at_once_and_ignores_logged_reconfigurations(make_ensemble, tmp_path, java):
+    old = make_ensemble([java] * 2, {"reconfigEnabled": "true", "skipACL": "yes"})
     lines = [f"{line};{member.address}" for line, member in zip(server_lines(old[1]), old.members, strict=True)]
     new = Operated(tmp_path, "new", 1, {"reconfigEnabled": "true", "db.autocreate": "false"})
     member, (port,) = new[1], new.admin_ports

@@ -8,7 +8,7 @@ from kazoo.exceptions import NodeExistsError
 from kazoo.retry import KazooRetry
 from zkharness import largest, servers, wire
 from zkharness.clients import assert_equal_trees, assert_no_digest_mismatch, client
-from zkharness.servers import JAVA, wait_until
+from zkharness.servers import JAVA, PREVIOUS_JAVA, wait_until
 from zkharness.variants import slow
 
 OURS = servers.implementation()
@@ -80,6 +80,8 @@ MIXES = {
     "one-of-ours-java-leads": slow([OURS, JAVA, JAVA]),
     "two-of-ours-leads": slow([JAVA, OURS, OURS]),
     "one-of-ours-leads": slow([JAVA, JAVA, OURS]),
+    "previous-java-leads": slow([OURS, OURS, PREVIOUS_JAVA]),
+    "ours-leads-previous-java": slow([PREVIOUS_JAVA, PREVIOUS_JAVA, OURS]),
 }
 
 

@@ -13,7 +13,7 @@ from zkharness.clients import client
 from zkharness.kubernetes import secret, user_environment
 from zkharness.manual import block, command
 from zkharness.resources import ZkEnsemble
-from zkharness.servers import REPO, wait_until
+from zkharness.servers import PREVIOUS_JAVA, REPO, wait_until
 from zkharness.writers import assert_nothing_lost, wait_writes, writing
 
 PATIENT = {"timeout": 60, "connection_retry": {"max_tries": -1, "delay": 0.1, "max_delay": 0.5}}
@@ -48,7 +48,7 @@ def test_the_example_follows_the_old_ensemble(operator, namespace):
 
 @pytest.mark.timeout(900)
 def test_bitnami_moves_to_the_operator_and_back_without_a_lost_write(operator, namespace):
-    old = Bitnami(namespace)
+    old = Bitnami(namespace, impl=PREVIOUS_JAVA)
     old.apply(old.servers()).wait_modes()
     with writing(old.address(), 1, "before") as before:
         zoo = ZkEnsemble(namespace, config=CONFIG, bootstrap={"ensemble": {"servers": old.servers()[:2]}}).apply()
@@ -132,7 +132,10 @@ def test_an_old_ensemble_with_tls_and_sasl_is_not_replaced_while_it_only_restart
     old_name, new_name = (f"DNS:*.{name}-headless.{namespace.name}.svc.cluster.local" for name in (NAME, "zoo"))
     files = {"key.pem": Path(authority.issue("old", hosts=[old_name])["pem"]).read_text(), "ca.pem": Path(authority.trust["pem"]).read_text(), "jaas.conf": JAAS}
     protection = ["sslQuorum=true", "ssl.quorum.keyStore.location=/conf/key.pem", "ssl.quorum.trustStore.location=/conf/ca.pem", "ssl.quorum.hostnameVerification=false"]
-    old.apply(old.servers() + protection + [f"quorum.auth.{key}=true" for key in ("enableSasl", "learnerRequireSasl", "serverRequireSasl")], files)
+    # The form that the guide of 3.10 recommends.
+    servers = [f"{line};2281" for line in old.servers()]
+    protection += ["serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory", "ssl.keyStore.location=/conf/key.pem", "ssl.trustStore.location=/conf/ca.pem"]
+    old.apply(servers + protection + [f"quorum.auth.{key}=true" for key in ("enableSasl", "learnerRequireSasl", "serverRequireSasl")], files)
     (tmp_path / "new").mkdir()
     new = Authority(tmp_path / "new")
     namespace.apply(secret("old-auth", {"jaas.conf": JAAS}), secret("new-tls", new.secret(new.issue("new-tls", hosts=[new_name]))))
@@ -140,7 +143,7 @@ def test_an_old_ensemble_with_tls_and_sasl_is_not_replaced_while_it_only_restart
     shutil.copy(authority.key, tmp_path / "ca.key")
     script = block("migration.md", "openssl req").replace("kubectl", "kubectl -n NAMESPACE").replace("NAMESPACE", namespace.name)
     subprocess.run(["sh", "-ec", script], cwd=tmp_path, env=user_environment(), check=True)
-    source = {"servers": old.servers(), "tls": {"secretName": "old-tls"}, "auth": {"secretName": "old-auth"}}
+    source = {"servers": servers, "tls": {"secretName": "old-tls"}, "auth": {"secretName": "old-auth"}}
     zoo = ZkEnsemble(namespace, config=CONFIG, observers=1, tls={"quorum": {"secretName": "new-tls"}}, bootstrap={"ensemble": source, "promote": True})
     zoo.apply().wait_message("Progressing", "stop the old voters", 180)
     # All old voters are down at once.

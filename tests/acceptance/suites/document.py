@@ -21,7 +21,7 @@ HEAD = """# What works with zk-server
 |---|---|
 | `SystemError` for growth or watches when [memory](server.md#memory) or [disk](server.md#disk-space) is full | goes on until it fails |
 | A wait for a large request, or a closed connection if it is slow and [holds memory](limits.md#memory) that others need | buffers until its heap is full |
-| `MarshallingError` for a `multiRead` whose answer exceeds 16 MiB and `jute.maxbuffer` | builds the answer |
+| `MarshallingError` for a `multiRead` whose answer exceeds 16 MiB and `jute.maxbuffer` | answers `BadArguments` beyond 64 MiB or 1,000 parts. Before 3.9.7, it builds any answer |
 | `AuthFailed` beyond 256 identities, or 64 KiB of them | has no limit |
 | A closed connection for a request beyond 64 KiB before its required login | sends an error first |
 | A closed connection if its member has a [slow disk](failures.md#slow-disks), or no quorum for [a third of the timeout](failures.md#leases) | answers reads until `syncLimit` |
@@ -29,6 +29,7 @@ HEAD = """# What works with zk-server
 | A resumption waits for [a write to disk](failures.md#held-connections), and a `sync` for a quorum | asks only the leader |
 
 [Deliberate differences](java.md#deliberate-differences) has the certificates and paths that this server refuses.
+The server also keeps the [defaults that ZooKeeper 3.10 has changed](java.md#defaults-that-zookeeper-310-has-changed).
 
 ## Suites
 Test suites that others wrote for Apache ZooKeeper, and programs for clients whose tests bring no server, run against the Java server and against

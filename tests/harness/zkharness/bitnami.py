@@ -7,7 +7,7 @@ from . import java
 from .kubernetes import host_address
 from .manual import block
 from .places import REPO, VERSION
-from .servers import JVM_OPTIONS, mode, wait_until
+from .servers import JAVA, JVM_OPTIONS, mode, wait_until
 
 NAME = "old-zookeeper"
 LABELS = {"app.kubernetes.io/name": "zookeeper", "app.kubernetes.io/instance": "old"}
@@ -21,10 +21,11 @@ SETTINGS += ["quorumListenOnAllIPs=true", "fastleader.maxNotificationInterval=10
 
 
 class Bitnami:
-    def __init__(self, namespace, order="Parallel", last_lingers_s=0):
+    def __init__(self, namespace, order="Parallel", last_lingers_s=0, impl=JAVA):
         """With `OrderedReady`, pods stop one after another. A hook can keep the last one running."""
         host_address()
         self.namespace, self.order, self.last_lingers_s = namespace, order, last_lingers_s
+        self.jars = java.jar_folder(impl)
         self.jvm = f"{Path(shutil.which('java')).resolve()} {JVM_OPTIONS} -Dsun.net.inetaddr.negative.ttl=0 -Dsun.net.inetaddr.ttl=0 -cp '/jars/*'"
 
     def servers(self, role=""):
@@ -49,7 +50,7 @@ class Bitnami:
 
     def pod(self, logins):
         borrowed = {str(path): path.resolve() for path in [Path("/usr/lib/jvm"), *Path("/etc").glob("java-*"), *Path("/lib").glob("*-linux-gnu")]}
-        borrowed |= {"/jars": Path(java.class_path().rpartition(":")[2]).parent, "/logging": REPO / "tests/harness/java/conf"}
+        borrowed |= {"/jars": self.jars, "/logging": REPO / "tests/harness/java/conf"}
         flags = "-Dlogback.configurationFile=/logging/logback.xml" + logins * " -Dzookeeper.fips-mode=false -Djava.security.auth.login.config=/conf/jaas.conf"
         script = f"mkdir -p {DATA}; expr ${{HOSTNAME##*-}} + 1 >{DATA}/myid; exec {self.jvm} {flags} org.apache.zookeeper.server.quorum.QuorumPeerMain /conf/zoo.cfg"
         mounts = [{"name": "data", "mountPath": "/bitnami/zookeeper"}, {"name": "conf", "mountPath": "/conf"}]

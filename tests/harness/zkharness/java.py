@@ -5,7 +5,7 @@ import re
 import subprocess
 from pathlib import Path
 
-from .servers import JAVA_SERVER, REPO
+from .servers import JAVA_SERVER, REPO, java_server_script
 
 SOURCES = REPO / "tests/client_java"
 PACKAGE = "dev.zkensemble.tests"
@@ -14,6 +14,12 @@ JVM = ["java", "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"]
 
 def class_path():
     return _told("classpath")
+
+
+def jar_folder(impl: str) -> Path:
+    """The folder with the jars of JAVA or PREVIOUS_JAVA."""
+    listed = subprocess.run([*java_server_script(impl), "classpath"], check=True, capture_output=True, text=True).stdout
+    return Path(listed.rpartition(":")[2]).parent
 
 
 def server_arguments():

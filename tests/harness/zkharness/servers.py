@@ -23,6 +23,9 @@ JAVA_SERVER = REPO / "tests/harness/java-server.sh"
 # Small and quick to start: a test's server holds little, and two cores are shared by several of them.
 JVM_OPTIONS = "-Xmx256m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -Dzookeeper.admin.enableServer=false"
 OURS, JAVA = "ours", "java"
+# The Java server in the release before that of JAVA.
+PREVIOUS_JAVA = "previous-java"
+JAVA_SERVERS = (JAVA, PREVIOUS_JAVA)
 READY_TIMEOUT_S = 60.0
 STOP_TIMEOUT_S = 30.0
 TICK_MS = 500
@@ -63,9 +66,20 @@ def program(impl):
     return str(released(impl) / "zk-server") if impl in RELEASES else server_binary()
 
 
-def command(impl, config):
+def java_server_script(impl: str) -> list[str]:
+    """The command of java-server.sh for JAVA or PREVIOUS_JAVA."""
     if impl == JAVA:
-        return [str(JAVA_SERVER), "run", str(config)]
+        return [str(JAVA_SERVER)]
+
+    # Few tests need the previous release, so the first of them fetches it.
+    script = ["env", "ZKE_JAVA_RELEASE=previous", str(JAVA_SERVER)]
+    subprocess.run([*script, "jars"], check=True)
+    return script
+
+
+def command(impl, config):
+    if impl in JAVA_SERVERS:
+        return [*java_server_script(impl), "run", str(config)]
     return [program(impl), "start", "--config", str(config)]
 
 
@@ -161,7 +175,7 @@ class Member:
             "4lw.commands.whitelist": "*",
             "extendedTypesEnabled": "true",
         }
-        values.update(self.properties if self.impl != JAVA else {})
+        values.update(self.properties if self.impl not in JAVA_SERVERS else {})
         values.update(settings)
         lines = [f"{key}={value}" for key, value in values.items()] + list(quorum_lines)
         self.config.write_text("\n".join(lines) + "\n")
@@ -254,8 +268,8 @@ class Member:
         digest = re.search(r"The digest in the snapshot .* with zxid as 0x([0-9a-f]+),", text)
         doubts = re.search(r"Digests are not matching. Value is Zxid. Value:(\d+)", text)
         return (
-            self.impl == JAVA
-            and _snapshot_writers.get(snapshot) == JAVA
+            self.impl in JAVA_SERVERS
+            and _snapshot_writers.get(snapshot) in JAVA_SERVERS
             and digest is not None
             and doubts is not None
             and int(digest[1], 16) == int(doubts[1])
