@@ -51,7 +51,8 @@ def test_the_status_names_a_missing_permission_until_the_role_has_it(operator, n
     def set_rules(rules):
         namespace.kubectl("patch", "role", role["metadata"]["name"], "--type=merge", "-p", json.dumps({"rules": rules}))
 
-    set_rules([rule | {"verbs": sorted(set(rule["verbs"]) - {verb})} if resource in rule["resources"] else rule for rule in role["rules"]])
+    reduced = [rule | {"verbs": sorted(set(rule["verbs"]) - {verb})} if resource in rule["resources"] else rule for rule in role["rules"]]
+    set_rules([rule for rule in reduced if rule["verbs"]])
     zoo.apply(config={"tickTime": "1999"})
     advice = f"the operator may not {verb} {resource} in namespace {namespace.name}: add that to its role"
     wait_until(lambda: advice in zoo.status().get("refusal", ""), 60, "the status names the verb", pause_s=0.5)

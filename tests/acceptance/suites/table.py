@@ -24,7 +24,9 @@ class Suite:
 EXPLAINED = {
     "zookeeper::CommandAuthTest.testAuthCheck_noACL": "on purpose: a snapshot is given only to an identity that the ACL of `/` names",
     "zookeeper::CommandsTest.testSnapshot_": "on purpose: a snapshot is given only to an identity that the ACL of `/` names",
-    "zookeeper::CommandsTest.testRestore_invalidInputStream": "on purpose: the answer says what is wrong with the snapshot",
+    "zookeeper::CommandsTest.testRestore_invalidInputStream": "on purpose: only an identity that the ACL of `/` names may restore a snapshot",
+    "zookeeper::CommandsTest.testShedConnections": "on purpose: only an identity that the ACL of `/` names may close connections",
+    "zookeeper::CommandsTest.testEnvironment": "on purpose: the answer also has `os.memory.*`, the names of 3.9",
     "curator::TestRetryLoop.testRetryForeverWithSessionFailed": "fails with the Java server, too",
 }
 
@@ -43,6 +45,6 @@ SUITES = [
           tests=53),
     Suite("kafka", VERSIONS["KAFKA_VERSION"], "a broker in ZooKeeper mode, through a rolling restart", kafka, tests=8),
     Suite("solr", VERSIONS["SOLR_VERSION"], "two nodes of SolrCloud, through a rolling restart", solr, tests=9),
-    Suite("zookeeper", VERSIONS["ZOOKEEPER_VERSION"], "upstream's JUnit tests, with each server a process", zookeeper, tests=829),
+    Suite("zookeeper", VERSIONS["ZOOKEEPER_VERSION"], "upstream's JUnit tests, with each server a process", zookeeper, tests=863),
     Suite("curator", VERSIONS["CURATOR_VERSION"], "own tests of Curator", curator, tests=555),
 ]

@@ -280,11 +280,13 @@ public final class PeerProcesses {
         return clientPort(settings(config));
     }
 
-    /** From its own line, or from the member's: `host:2888:3888;[host:]2181`. */
+    /** From its own key, or from the member's line: `host:2888:3888;[host:]2181[;2281]`. 0 if it has no port without TLS. */
     private static int clientPort(Map<String, String> settings) throws IOException {
         Path id = Path.of(settings.getOrDefault("dataDir", ""), "myid");
         String line = Files.exists(id) ? settings.getOrDefault("server." + Files.readString(id).trim(), "") : "";
-        String port = settings.getOrDefault("clientPort", line.substring(Math.max(line.lastIndexOf(';'), line.lastIndexOf(':')) + 1));
+        String[] parts = line.split(";");
+        String address = parts.length > 1 ? parts[1] : "";
+        String port = settings.getOrDefault("clientPort", address.substring(address.lastIndexOf(':') + 1));
         return port.isEmpty() ? 0 : Integer.parseInt(port);
     }
 
