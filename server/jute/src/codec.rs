@@ -11,6 +11,7 @@ mod writer;
 
 pub use reader::Reader;
 pub(crate) use text::decode_java_utf8;
+pub use text::is_ascii;
 pub(crate) use walk::Walk;
 pub use writer::Writer;
 

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use bytes::BufMut as _;
+
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::consts::perms;
 
@@ -112,17 +114,21 @@ impl Stat {
     }
 
     pub fn encode(&self, w: &mut Writer<'_>) {
-        w.i64(self.czxid);
-        w.i64(self.mzxid);
-        w.i64(self.ctime);
-        w.i64(self.mtime);
-        w.i32(self.version);
-        w.i32(self.cversion);
-        w.i32(self.aversion);
-        w.i64(self.ephemeral_owner);
-        w.i32(self.data_length);
-        w.i32(self.num_children);
-        w.i64(self.pzxid);
+        // Most answers have one, and the writer would check its capacity for each field.
+        let mut bytes = [0; Self::ENCODED_LEN];
+        let mut rest = &mut bytes[..];
+        rest.put_i64(self.czxid);
+        rest.put_i64(self.mzxid);
+        rest.put_i64(self.ctime);
+        rest.put_i64(self.mtime);
+        rest.put_i32(self.version);
+        rest.put_i32(self.cversion);
+        rest.put_i32(self.aversion);
+        rest.put_i64(self.ephemeral_owner);
+        rest.put_i32(self.data_length);
+        rest.put_i32(self.num_children);
+        rest.put_i64(self.pzxid);
+        w.raw(&bytes);
     }
 }
 

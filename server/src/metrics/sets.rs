@@ -49,25 +49,33 @@ impl SummarySet {
 /// The summaries that one connection or thread used last. The lock of the set is needed only for other keys.
 #[derive(Debug, Default)]
 pub struct RecentSummaries {
-    used: Vec<(Box<str>, Option<Arc<Summary>>)>,
+    used: Vec<RecentSummary>,
     version: u64,
 }
 
+#[derive(Debug)]
+struct RecentSummary {
+    key: Box<[u8]>,
+    /// None if the set has no room for this key.
+    summary: Option<Arc<Summary>>,
+}
+
 impl RecentSummaries {
-    /// As [`SummarySet::of`].
-    pub fn of(&mut self, set: &SummarySet, key: &str) -> Option<&Summary> {
+    /// As [`SummarySet::of`]. The key comes as bytes, so that only a new one needs a check for UTF-8.
+    pub fn of(&mut self, set: &SummarySet, key: &[u8]) -> Option<&Summary> {
         if std::mem::replace(&mut self.version, set.version.load(Relaxed)) != self.version {
             self.used.clear();
         }
-        let at = match self.used.iter().position(|(known, _)| **known == *key) {
+        let at = match self.used.iter().position(|recent| *recent.key == *key) {
             Some(at) => at,
             None => {
                 self.used.truncate(RECENT_MAX - 1);
-                self.used.insert(0, (key.into(), set.of(key)));
+                let summary = set.of(&String::from_utf8_lossy(key));
+                self.used.insert(0, RecentSummary { key: key.into(), summary });
                 0
             }
         };
-        self.used[at].1.as_deref()
+        self.used[at].summary.as_deref()
     }
 }
 
@@ -79,7 +87,7 @@ mod tests {
     fn each_key_has_its_own_and_there_is_an_end_to_them() {
         let (set, mut recent_summaries) = (SummarySet::default(), RecentSummaries::default());
         for key in (0..KEYS_MAX + 5).chain(0..3) {
-            if let Some(summary) = recent_summaries.of(&set, &key.to_string()) {
+            if let Some(summary) = recent_summaries.of(&set, key.to_string().as_bytes()) {
                 summary.record(key as u64);
             }
         }
@@ -87,7 +95,7 @@ mod tests {
         assert_eq!((all.len(), all["2"].count(), all["3"].count()), (KEYS_MAX, 2, 1));
         assert!(recent_summaries.used.len() <= RECENT_MAX);
         assert!(
-            recent_summaries.of(&set, "one more").is_none() && &*recent_summaries.used[0].0 == "one more",
+            recent_summaries.of(&set, b"one more").is_none() && &*recent_summaries.used[0].key == b"one more",
             "remembered too"
         );
         set.reset();
@@ -95,7 +103,7 @@ mod tests {
         set.retain(|key| key == "3");
         ["2", "one more"]
             .into_iter()
-            .for_each(|key| recent_summaries.of(&set, key).expect("a free place").record(1));
+            .for_each(|key| recent_summaries.of(&set, key.as_bytes()).expect("a free place").record(1));
         assert_eq!(set.all().values().map(|summary| summary.count()).collect::<Vec<_>>(), [1, 0, 1]);
     }
 }

@@ -13,7 +13,7 @@ pub(super) fn header(mut bytes: &[u8]) -> Option<(TxnHeader, &[u8])> {
 }
 
 /// Calls `each` with the path of each written node and the size of its data. `None` if the bytes are not a transaction.
-pub(super) fn written(transaction: &[u8], each: &mut impl FnMut(&str, usize)) -> Option<()> {
+pub(super) fn written(transaction: &[u8], each: &mut impl FnMut(&[u8], usize)) -> Option<()> {
     let (header, mut rest) = header(transaction)?;
     if header.op != OpCode::Multi as i32 {
         return one(header.op, rest, each);
@@ -24,7 +24,7 @@ pub(super) fn written(transaction: &[u8], each: &mut impl FnMut(&str, usize)) ->
     Some(())
 }
 
-fn one(op: i32, mut record: &[u8], each: &mut impl FnMut(&str, usize)) -> Option<()> {
+fn one(op: i32, mut record: &[u8], each: &mut impl FnMut(&[u8], usize)) -> Option<()> {
     let has_data = match OpCode::from_i32(op) {
         Some(
             OpCode::Create
@@ -39,10 +39,13 @@ fn one(op: i32, mut record: &[u8], each: &mut impl FnMut(&str, usize)) -> Option
     };
     let path = buffer(&mut record)?;
     let data = if has_data { buffer(&mut record)?.len() } else { 0 };
-    if let Ok(path) = std::str::from_utf8(path) {
-        each(path, data);
-    }
+    each(path, data);
     Some(())
+}
+
+/// The first element of `path`. None for the root.
+pub(super) fn top_node(path: &[u8]) -> Option<&[u8]> {
+    path.strip_prefix(b"/")?.split(|byte| *byte == b'/').next().filter(|name| !name.is_empty())
 }
 
 /// Null is empty.
@@ -66,7 +69,8 @@ mod tests {
             txn.encode(w);
         });
         let mut found = Vec::new();
-        written(&bytes, &mut |path, size| found.push((path.to_owned(), size))).expect("a transaction");
+        written(&bytes, &mut |path, size| found.push((String::from_utf8_lossy(path).into_owned(), size)))
+            .expect("a transaction");
         found
     }
 

@@ -347,7 +347,7 @@ impl Session {
         self.habits.received(tally.packets_received);
         metrics.add_tally(&tally);
         self.conn.take_reads(|namespace, sizes| {
-            if let Some(summary) = self.recent_summaries.of(&metrics.read_below, namespace) {
+            if let Some(summary) = self.recent_summaries.of(&metrics.read_below, namespace.as_bytes()) {
                 summary.record_round(sizes);
             }
         });

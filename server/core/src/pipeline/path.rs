@@ -3,7 +3,7 @@
 
 use zk_jute::ErrorCode;
 
-use crate::znode::path::validate_path;
+use crate::znode::path::{last_slash, validate_path};
 
 /// Nodes that the server itself needs; they cannot be deleted (upstream `DataTree.isSpecialPath`).
 const SPECIAL: [&str; 4] = ["/", "/zookeeper", "/zookeeper/quota", "/zookeeper/config"];
@@ -21,7 +21,7 @@ pub(super) fn validate(path: &str) -> Result<(), ErrorCode> {
 /// # Errors
 /// [`ErrorCode::BadArguments`] if there is no slash or a null character.
 pub(super) fn parent_for_create(path: &str) -> Result<&str, ErrorCode> {
-    match path.rfind('/') {
+    match last_slash(path) {
         Some(slash) if !path.contains('\0') => Ok(&path[..slash]),
         _ => Err(ErrorCode::BadArguments),
     }

@@ -133,7 +133,7 @@ impl Primary {
         let txn = self.prep.prepare_short(&tree, &mut self.sessions, at, request, working);
         drop(tree);
         if let Some(txn) = txn {
-            proposed.extend(self.append(ctx, (request, link), txn));
+            proposed.push(self.append(ctx, (request, link), txn));
         } else {
             self.long = Some(LongRequest { request: request.clone(), link, job: None });
             self.start_job(ctx)?;
@@ -156,7 +156,7 @@ impl Primary {
         ctx: &mut Ctx<'_>,
         (request, link): (&ProposedRequest, Option<LinkId>),
         txn: LoggedTxn,
-    ) -> Proposed {
+    ) -> Arc<LoggedTxn> {
         let (zxid, txn) = (txn.zxid(), Arc::new(txn));
         self.enter_epoch(ctx, zxid.epoch());
         let shared = Arc::clone(&ctx.base.shared);
@@ -173,7 +173,7 @@ impl Primary {
         }
         self.last_zxid = zxid;
         ctx.append(Arc::clone(&txn));
-        [txn].into()
+        txn
     }
 
     /// True while other requests wait for a long one, also those of the server itself.
@@ -199,7 +199,7 @@ impl Primary {
         let Some(long) = self.long.take_if(|long| long.job == Some(job)) else { return Proposed::new() };
         self.prep = made.prep;
         self.prep.committed(ctx.base.journal.applied());
-        self.append(ctx, (&long.request, long.link), made.txn)
+        [self.append(ctx, (&long.request, long.link), made.txn)].into()
     }
 
     /// Prepares the long request in this step, because something that must follow it cannot wait.
@@ -209,7 +209,7 @@ impl Primary {
         let (tree, working) = (ctx.base.shared.tree.read(), &mut || ctx.out.working());
         let txn = self.prep.prepare_with(&tree, &mut self.sessions, at, &request, working);
         drop(tree);
-        Ok(self.append(ctx, (&request, link), txn))
+        Ok([self.append(ctx, (&request, link), txn)].into())
     }
 
     /// The learner of `link` repeats its requests on its next link, so none of this link may follow (invariant 23).

@@ -32,6 +32,19 @@ pub(crate) fn decode_java_utf8(bytes: &[u8]) -> Cow<'_, str> {
     }
 }
 
+/// As `text.is_ascii()`, which checks up to 31 bytes one by one. For a usual path, that takes four times as long.
+#[inline]
+pub fn is_ascii(text: &[u8]) -> bool {
+    const HIGH_BITS: u64 = u64::from_ne_bytes([0x80; 8]);
+    let Some(last) = text.last_chunk() else { return text.is_ascii() };
+
+    // The last word may overlap the one before it.
+    let (words, _) = text.as_chunks();
+    let all_bits =
+        words.iter().fold(u64::from_ne_bytes(*last), |bits, word| bits | u64::from_ne_bytes(*word));
+    all_bits & HIGH_BITS == 0
+}
+
 /// Length of the (possibly cut short) encoded surrogate that `bytes` starts with, if it does.
 fn surrogate_len(bytes: &[u8]) -> Option<usize> {
     match bytes {
@@ -45,7 +58,7 @@ fn surrogate_len(bytes: &[u8]) -> Option<usize> {
 /// plane was written, which decodes to something else than `text`.
 pub(super) fn encode_java_text(text: &str, out: &mut Vec<u8>) -> bool {
     // Four-byte sequences are the only ones on which UTF-8 and upstream differ.
-    if text.is_ascii() || !text.bytes().any(|b| b >= 0xf0) {
+    if is_ascii(text.as_bytes()) || !text.bytes().any(|b| b >= 0xf0) {
         out.extend_from_slice(text.as_bytes());
         return false;
     }
@@ -74,6 +87,18 @@ mod tests {
         let mut out = Vec::new();
         encode_java_text(text, &mut out);
         out
+    }
+
+    #[test]
+    fn a_byte_outside_of_ascii_is_found_at_each_place() {
+        for len in 0..40 {
+            assert!(is_ascii(&vec![0x7f; len]));
+            for at in 0..len {
+                let mut text = vec![b'a'; len];
+                text[at] = 0x80;
+                assert!(!is_ascii(&text), "byte {at} of {len}");
+            }
+        }
     }
 
     #[test]

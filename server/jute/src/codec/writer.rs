@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::text::encode_java_text;
+use super::text::{encode_java_text, is_ascii};
 
 /// Appends records to a byte vector.
 #[derive(Debug)]
@@ -74,7 +74,11 @@ impl<'a> Writer<'a> {
     /// Bytes that [`Self::string`] writes after the length.
     pub fn text_len(value: &str) -> usize {
         value.len()
-            + if value.is_ascii() { 0 } else { 2 * value.bytes().filter(|byte| *byte >= 0xf0).count() }
+            + if is_ascii(value.as_bytes()) {
+                0
+            } else {
+                2 * value.bytes().filter(|byte| *byte >= 0xf0).count()
+            }
     }
 
     /// Jute's null string.

@@ -55,12 +55,29 @@ impl NodeRecord {
         Growth { memory: memory.cast_signed(), nodes: 1, bytes: bytes as i64 }
     }
 
+    /// True if [`Self::size`] is the same for both.
+    const fn has_size_of(&self, other: &Self) -> bool {
+        self.data_len == other.data_len
+            && (self.children > 0) == (other.children > 0)
+            && self.stat.ephemeral_owner == other.stat.ephemeral_owner
+    }
+
     fn session(&self) -> Option<SessionId> {
         match self.ephemeral_type() {
             EphemeralType::Session(session) => Some(session),
             EphemeralType::Void | EphemeralType::Container | EphemeralType::Ttl(_) => None,
         }
     }
+}
+
+/// What a change of the node at `path` adds. None stands for a node that does not exist.
+fn growth_between(path: &str, before: Option<&NodeRecord>, after: Option<&NodeRecord>) -> Growth {
+    if before.zip(after).is_some_and(|(before, after)| before.has_size_of(after)) {
+        return Growth::default();
+    }
+
+    let [old, new] = [before, after].map(|node| node.map(|node| node.size(path)).unwrap_or_default());
+    Growth { memory: new.memory - old.memory, nodes: new.nodes - old.nodes, bytes: new.bytes - old.bytes }
 }
 
 #[derive(Clone, Debug)]
@@ -256,7 +273,7 @@ impl Overlay {
             acl: SharedAcl::of(tree.acl(node)),
             data_len: node.data_len(),
             content,
-            digest: self.node_digest(path, content, &stat),
+            digest: node_digest(self.digest_enabled, path, content, &stat),
         })
     }
 
@@ -265,10 +282,25 @@ impl Overlay {
         self.log.iter().map(|change| &change.path)
     }
 
-    /// `path` as a key, where "" is the root. Many changes have the same parent, and share its text.
-    pub(super) fn key(&self, path: &str) -> Arc<str> {
+    /// As [`Self::put`], for a node that gains or loses a child; "" is the root.
+    pub(super) fn put_parent(&mut self, path: &str, zxid: Zxid, before: &NodeRecord, mut after: NodeRecord) {
         let path = if path.is_empty() { "/" } else { path };
-        self.nodes.get_key_value(path).map_or_else(|| path.into(), |(key, _)| key.clone())
+
+        // The parts of a multi often have one parent. Its first change in this transaction is in the log, and that is
+        // enough for a commit or a rollback.
+        if self.undo.changes > 0
+            && before.has_size_of(&after)
+            && let Some(slot) = self.nodes.get_mut(path).filter(|slot| slot.zxid == zxid)
+        {
+            after.digest = node_digest(self.digest_enabled, path, after.content, &after.stat);
+            let new_digest = after.digest;
+            slot.record = Some(after);
+            return self.move_digest(before.digest, new_digest);
+        }
+
+        // Many changes have the same parent, and share its text.
+        let key = self.nodes.get_key_value(path).map_or_else(|| path.into(), |(key, _)| key.clone());
+        self.put(key, zxid, Some(before), after);
     }
 
     /// Creates or changes a node. `before` is what [`Self::get`] returned for it.
@@ -279,7 +311,7 @@ impl Overlay {
         before: Option<&NodeRecord>,
         mut after: NodeRecord,
     ) {
-        after.digest = self.node_digest(&path, after.content, &after.stat);
+        after.digest = node_digest(self.digest_enabled, &path, after.content, &after.stat);
         let session = if before.is_none() { after.session() } else { None };
         self.move_digest(before.map_or(0, |record| record.digest), after.digest);
         self.record(path, zxid, (before, Some(after)), session.map(|session| (session, true)));
@@ -313,13 +345,7 @@ impl Overlay {
         (before, record): (Option<&NodeRecord>, Option<NodeRecord>),
         owned: Option<(SessionId, bool)>,
     ) {
-        let [old, new] =
-            [before, record.as_ref()].map(|node| node.map(|node| node.size(&path)).unwrap_or_default());
-        let growth = Growth {
-            memory: new.memory - old.memory,
-            nodes: new.nodes - old.nodes,
-            bytes: new.bytes - old.bytes,
-        };
+        let growth = growth_between(&path, before, record.as_ref());
         self.pending.count(&path, growth, 1);
         if let Some(earlier) =
             self.nodes.insert(path.clone(), Slot { zxid, record }).filter(|slot| slot.zxid != zxid)
@@ -340,8 +366,8 @@ impl Overlay {
     const fn move_digest(&mut self, before: i64, after: i64) {
         self.digest = self.digest.wrapping_sub(before).wrapping_add(after);
     }
+}
 
-    fn node_digest(&self, path: &str, content: u32, stat: &StatPersisted) -> i64 {
-        if self.digest_enabled { digest_with(path, content, stat).into() } else { 0 }
-    }
+fn node_digest(is_enabled: bool, path: &str, content: u32, stat: &StatPersisted) -> i64 {
+    if is_enabled { digest_with(path, content, stat).into() } else { 0 }
 }

@@ -127,7 +127,7 @@ impl Step<'_> {
             after.stat.cversion = cversion;
             after.stat.pzxid = self.zxid.0;
         }
-        self.overlay.put(self.overlay.key(parent_path), self.zxid, Some(parent), after);
+        self.overlay.put_parent(parent_path, self.zxid, parent, after);
     }
 
     pub(super) fn delete(&mut self, path: &Arc<str>, version: i32) -> Result<Txn, ErrorCode> {
@@ -178,12 +178,12 @@ impl Step<'_> {
 
     /// Takes a node without children out, as applying a delete does. Its parent exists, because it does.
     pub(super) fn remove(&mut self, path: &Arc<str>, node: &NodeRecord) {
-        let parent_path = self.overlay.key(path::parent(path).expect("the root must not be deleted"));
-        let parent = self.overlay.get(self.tree, &parent_path).expect("the parent of a node must exist");
+        let parent_path = path::parent(path).expect("the root must not be deleted");
+        let parent = self.overlay.get(self.tree, parent_path).expect("the parent of a node must exist");
         let mut after = parent.clone();
         after.children = after.children.checked_sub(1).expect("a parent must count its children");
         after.stat.pzxid = after.stat.pzxid.max(self.zxid.0);
-        self.overlay.put(parent_path, self.zxid, Some(&parent), after);
+        self.overlay.put_parent(parent_path, self.zxid, &parent, after);
         self.overlay.delete(path.clone(), self.zxid, node);
     }
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use zk_jute::Writer;
+use zk_jute::codec::is_ascii;
 
 use super::branch::{Branch, Siblings, Subtree, paginate, sibling};
 use super::page::{Entry, Page};
@@ -184,6 +185,10 @@ fn edit_page<'a>(
         }
         (Edit::Put(packed), _) => {
             let new = Entry { name, value: packed.parts() };
+            if found.is_some_and(|at| page.overwrite(at, new.value)) {
+                return siblings;
+            }
+
             let at = found.unwrap_or_else(|| page.rank(name));
             let old = at..at + usize::from(found.is_some());
             edited.added = isize::from(found.is_none());
@@ -229,7 +234,7 @@ impl<'a> Iter<'a> {
     pub(crate) fn encode_names(mut self, w: &mut Writer<'_>, until: usize) -> Option<&'a str> {
         loop {
             let (name, _) = self.next_bytes()?;
-            if name.is_ascii() {
+            if is_ascii(name) {
                 w.buffer(Some(name))
             } else {
                 w.string(text(name))

@@ -191,8 +191,12 @@ impl Nodes {
             });
             self.outdated = self.outdated.wrapping_add(outdated);
             if let Some((old, data_len_before, meta)) = found {
-                let before = Sums::of(path, &old, data_len_before, false);
-                self.sums.replace(before, Sums::of(path, &meta, data_len, false));
+                if data_len == data_len_before && meta.stat.ephemeral_owner == old.stat.ephemeral_owner {
+                    self.sums.replace_digest(old.digest(path), meta.digest(path));
+                } else {
+                    let before = Sums::of(path, &old, data_len_before, false);
+                    self.sums.replace(before, Sums::of(path, &meta, data_len, false));
+                }
                 return Some(Touched { meta, data_len_before, children: 0 });
             }
         }

@@ -136,6 +136,20 @@ impl Page {
         low
     }
 
+    /// Replaces the value of entry number `at` if `value` has the same length, so that no other byte moves. Returns whether it did.
+    pub(super) fn overwrite(&mut self, at: usize, [head, data]: [&[u8]; 2]) -> bool {
+        let len = head.len() + data.len();
+        if self.entry(at).1.len() != len {
+            return false;
+        }
+
+        let end = self.start(at + 1);
+        let (old_head, old_data) = self.bytes_mut()[end - len..end].split_at_mut(head.len());
+        old_head.copy_from_slice(head);
+        old_data.copy_from_slice(data);
+        true
+    }
+
     /// True if the page can take `new` in place of the entries `old`.
     pub(super) fn has_room(&self, old: &Range<usize>, new: &Entry<'_>) -> bool {
         let freed = self.start(old.end) - self.start(old.start) + old.len() * SLOT;
