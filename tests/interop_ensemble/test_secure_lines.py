@@ -120,3 +120,23 @@ def test_a_member_without_a_certificate_keeps_its_secure_port_closed_and_still_r
 
     member.stop()
     assert member.start().mode() == "follower" and not listens(lines.secure[1])
+
+
+@pytest.mark.full
+@pytest.mark.skipif(OURS == JAVA, reason="a Java server opens the plain port again")
+def test_a_plain_port_that_a_reconfig_has_closed_stays_closed_although_zoo_cfg_named_it(make_lines):
+    lines = make_lines([OURS] * 3)
+    lines.start([lines.line(sid) for sid in (1, 2, 3)])
+    member = lines.members[1].wait_ready()
+    lines.members[2].wait_ready()
+    member.stop()
+    member.config.write_text(f"clientPort={lines.plain[1]}\n{member.config.read_text()}")
+    member.start()
+
+    lines.reconfig(lines.line(1, plain=False))
+    wait_until(lambda: not listens(lines.plain[1]), 30, "the plain port closes")
+
+    member.stop()
+    member.launch()
+    lines.write_with_tls(1)
+    assert not listens(lines.plain[1])

@@ -183,14 +183,15 @@ fn build(settings: &mut Settings, sources: &Sources, initial_text: String) -> Op
     let own = own_line.as_ref().map(|line| OwnLine { line, is_reconfigured: written.as_ref() != committed });
     let client = read_client(settings, own);
     let secure_address = read_secure_address(settings, own);
-    settings.warn_of_unused_tls_keys();
-    sources.warn_of_tls_flags(settings);
     (storage.my_id, storage.member_files) = (named, files.filter(|_| distributed));
     storage.members_version = committed.map_or(0, |members| members.version);
+    storage.line_at_start = own_line.clone();
     let members = members.filter(|_| distributed);
     let (init_limit, sync_limit) = read_limits(settings, distributed);
     let net = read_net(settings, tick_ms, init_limit);
     let protection = read_protection(settings, secure_address, distributed);
+    settings.warn_of_unused_tls_keys(protection.client_after_reconfig.is_some());
+    sources.warn_of_tls_flags(settings);
     check_client_ports(settings, client.address.as_ref(), protection.secure_client_port.as_ref());
     let ensemble =
         members.as_ref().map(|members| adopted.unwrap_or_else(|| Membership::clone(&members.committed)));
@@ -263,6 +264,7 @@ fn read_storage(settings: &mut Settings) -> Option<StorageConfig> {
         heals: false,
         member_files: None,
         members_version: 0,
+        line_at_start: None,
         disk_low,
         disk_critical,
         self_check_interval: (self_check_ms > 0).then(|| Duration::from_millis(self_check_ms)),

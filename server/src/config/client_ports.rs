@@ -19,7 +19,14 @@ pub(super) struct OwnLine<'a> {
 pub(super) fn read_plain_address(settings: &mut Settings, own: Option<OwnLine<'_>>) -> Option<HostPort> {
     let by_keys = read_keys(settings, "clientPort", "clientPortAddress");
     let Some(OwnLine { line: ServerLine { client: Some(by_line), .. }, is_reconfigured }) = own else {
-        return by_keys;
+        let address = unless_taken(settings, "clientPort", by_keys, own)?;
+        if own.is_some_and(|own| own.line.secure_client.is_some()) {
+            let text = format!(
+                "clientPort opens {address} without TLS, although this server's line has only a secure port"
+            );
+            settings.warn(settings.place("clientPort"), text);
+        }
+        return Some(address);
     };
 
     check_agreement(settings, "clientPort", by_keys.as_ref(), by_line, is_reconfigured);
@@ -31,7 +38,7 @@ pub(super) fn read_secure_address(settings: &mut Settings, own: Option<OwnLine<'
     const KEY_STORE: &str = "ssl.keyStore.location";
     let by_keys = read_keys(settings, "secureClientPort", "secureClientPortAddress");
     let Some(OwnLine { line: ServerLine { secure_client: Some(by_line), .. }, is_reconfigured }) = own else {
-        return by_keys;
+        return unless_taken(settings, "secureClientPort", by_keys, own);
     };
 
     // A `reconfig` can give the port to a member that has no certificate. That must not keep the member from its next start.
@@ -79,6 +86,25 @@ fn read_keys(settings: &mut Settings, port_key: &str, host_key: &str) -> Option<
 
     let port = u16::try_from(port?).ok().filter(|port| *port > 0)?;
     Some(HostPort { host: settings.text_or_default(host_key), port })
+}
+
+/// The address of `key`, unless a `reconfig` has given its number to the other client port. The member must still start then.
+fn unless_taken(
+    settings: &mut Settings,
+    key: &str,
+    by_keys: Option<HostPort>,
+    own: Option<OwnLine<'_>>,
+) -> Option<HostPort> {
+    let address = by_keys?;
+    let is_taken = own.is_some_and(|own| own.line.client_addresses().any(|other| other.port == address.port));
+    if !is_taken || !settings.flag("reconfigEnabled") {
+        return Some(address);
+    }
+
+    let text =
+        format!("{key} has no effect: this server's line has the port {} for other clients", address.port);
+    settings.warn(settings.place(key), text);
+    None
 }
 
 /// Reports it if `key` and the server line name different addresses for one port.

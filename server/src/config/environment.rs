@@ -201,7 +201,7 @@ fn is_ours(key: &str) -> bool {
         "readonlymode.",
         "java.security.auth.login.config",
         "java.security.krb5.conf",
-        "com.sun.net.ssl.checkRevocation",
+        "com.sun.net.ssl.",
     ];
     PREFIXES.iter().any(|prefix| key.starts_with(prefix))
 }

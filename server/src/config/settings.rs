@@ -109,6 +109,8 @@ pub struct StorageConfig {
     pub member_files: Option<MemberFiles<FileDisk>>,
     /// The version of the committed configuration in those files.
     pub members_version: i64,
+    /// The server line with which this member has started.
+    pub line_at_start: Option<ServerLine>,
 }
 
 /// The port for clients.

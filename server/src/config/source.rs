@@ -152,12 +152,19 @@ impl Settings {
         self.error(origin, text);
     }
 
-    /// Warns of each key for TLS whose ports do not use TLS.
-    pub(super) fn warn_of_unused_tls_keys(&mut self) {
+    /// Warns of each key for TLS whose ports do not use TLS. `awaits_reconfig`: a `reconfig` can still open a secure client port.
+    pub(super) fn warn_of_unused_tls_keys(&mut self, awaits_reconfig: bool) {
         let all: Vec<Property> = self.values.values().cloned().collect();
         for Property { key, origin, .. } in all {
             let Some(Treatment::TlsDetail(side)) = keys::treatment(&key) else { continue };
             if self.asks_for_tls(side) {
+                continue;
+            }
+            if side == Side::Client && awaits_reconfig {
+                self.warn(
+                    origin,
+                    format!("{key} takes effect only when a reconfig gives this server a secure client port"),
+                );
                 continue;
             }
 

@@ -220,6 +220,11 @@ pub(super) fn read(settings: &mut Settings, side: Side) -> Option<TlsConfig> {
     let server_trust_store =
         if side == Side::Metrics { None } else { read_store(settings, &key("server.trustStore")) };
 
+    if side != Side::Metrics {
+        warn_of_missing_location(settings, &key("client.keyStore"), &key("keyStore"));
+        warn_of_missing_location(settings, &key("server.trustStore"), &key("trustStore"));
+    }
+
     if key_store.is_none() {
         settings.missing(&key("keyStore.location"), "the key of this server and its certificates");
     }
@@ -254,6 +259,19 @@ pub(super) fn read(settings: &mut Settings, side: Side) -> Option<TlsConfig> {
         reload,
         key_store: key_store?,
     })
+}
+
+/// As upstream, a store for one role counts only with a location. Without one, its `fallback` decides, which the user may not expect.
+fn warn_of_missing_location(settings: &mut Settings, store: &str, fallback: &str) {
+    if settings.raw(&format!("{store}.location")).is_some() {
+        return;
+    }
+    if let Some((_, written)) = settings.family(&format!("{store}.")).into_iter().next() {
+        settings.warn(
+            written.origin,
+            format!("{store}.location is empty or not set, so {fallback} is used in its place"),
+        );
+    }
 }
 
 fn read_client_auth(settings: &mut Settings, key: &str) -> ClientAuth {

@@ -26,7 +26,17 @@ impl Host for Storage {
 
     fn point_to(&self, members: &Membership, text: &str, pointer: &str) -> String {
         let line = self.config.my_id.and_then(|id| members.line(id));
-        static_file::with_pointer(text, pointer, line)
+        let Some(line) = line.filter(|line| line.client_addresses().next().is_some()) else {
+            return static_file::with_pointer(text, pointer, None);
+        };
+
+        // If the new line drops a client port, that port closes. Its keys must go too, or the next start would open it again.
+        let mut ports = line.clone();
+        if let Some(earlier) = &self.config.line_at_start {
+            ports.client = ports.client.or_else(|| earlier.client.clone());
+            ports.secure_client = ports.secure_client.or_else(|| earlier.secure_client.clone());
+        }
+        static_file::with_pointer(text, pointer, Some(&ports))
     }
 
     fn recover(&mut self, unapplied: Option<UnappliedTail>, readers: bool) -> Result<Loaded, StoreError> {

@@ -174,7 +174,10 @@ fn verify_quotas(tree: &DataTree, file: &Path, report: &mut CheckReport) {
         let Err(fault) = check_quota_node(path, node.data()) else { return true };
         malformed += 1;
         if malformed <= LISTED_MAX {
-            let what = format!("quota node {} is malformed: {fault}. Correct or delete it", printable(path));
+            let what = format!(
+                "quota node {} is malformed: {fault}. Correct it with `set`, or delete it",
+                printable(path)
+            );
             add(report, Severity::Warning, file, None, what);
         }
         true

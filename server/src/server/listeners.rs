@@ -113,11 +113,13 @@ impl Port {
         let (kind, members) = (self.kind, self.members.clone());
         let mut came_from_line =
             self.config.own_line.as_ref().is_some_and(|line| !kind.addresses(line).is_empty());
+        let port_at_start = self.address.first().map(|address| address.port);
         let mut named = || {
             let line = members.own_line()?;
             let addresses = kind.addresses(&line);
-            // A port of `zoo.cfg` stays. So do both if a line names no client port at all: they may have moved to `zoo.cfg`.
-            let is_removed = came_from_line && line.client_addresses().next().is_some();
+            // A port of `zoo.cfg` stays, unless the line needs its number. A line without any client port closes none.
+            let is_removed =
+                line.client_addresses().any(|other| came_from_line || Some(other.port) == port_at_start);
             came_from_line |= !addresses.is_empty();
             (!addresses.is_empty() || is_removed).then_some(addresses)
         };
@@ -156,8 +158,8 @@ impl Port {
         if kind == Kind::SecureClient && self.servers.security.secure_client.is_none() {
             return error!(
                 address = %list(wanted),
-                remedy = "set ssl.keyStore.location and ssl.trustStore.location, and restart this member",
-                "the secure client port stays closed, because this server has no certificate for clients"
+                remedy = "correct ssl.keyStore.* and ssl.trustStore.* now, because a mistake in them stops the next start. Then restart this member",
+                "the secure client port stays closed, because this server has started without usable stores for clients"
             );
         }
 

@@ -76,33 +76,62 @@ fn a_misspelled_trust_store_for_clients_stops_the_start() {
 }
 
 #[test]
+fn a_store_for_one_role_without_a_location_is_a_warning() {
+    for line in ["ssl.server.trustStore.location=", "ssl.server.trustStore.password=x"] {
+        assert_eq!(
+            Files::new().warnings(&format!("{line}\nsecureClientPort=2281\n{STORES}")),
+            [
+                "zoo.cfg:1: ssl.server.trustStore.location is empty or not set, so ssl.trustStore is used in its place"
+            ]
+        );
+    }
+}
+
+#[test]
+fn a_plain_port_beside_a_line_with_only_a_secure_port_is_a_warning() {
+    let (files, text) = member(";;2281", &format!("clientPort=2181\n{STORES}"));
+    assert_eq!(ports(&files.config(&text)), [Some(2181), Some(2281)]);
+    assert!(files.warnings(&text)[0].starts_with("zoo.cfg:1: clientPort opens 0.0.0.0:2181 without TLS"));
+}
+
+/// Fault: the member did not come back from its next restart.
+#[test]
+fn a_reconfig_can_turn_the_port_of_the_key_into_the_secure_port() {
+    let (files, text) = member(";;2181", &format!("clientPort=2181\nreconfigEnabled=true\n{STORES}"));
+    assert_eq!(ports(&files.config(&text)), [None, Some(2181)]);
+}
+
+#[test]
 fn a_key_that_upstream_lacks_too_is_only_a_warning() {
     let text = format!("secureClientPort=2281\nssl.ownNote=1\n{STORES}");
     assert_eq!(Files::new().warnings(&text), ["zoo.cfg:2: unknown key ssl.ownNote: it has no effect"]);
 }
 
-fn with_jvm_flags(flags: &[&str], more: &str) -> crate::config::Loaded {
+fn with_jvm_flags(flags: &[&str], more: &str) -> Result<crate::config::Loaded, Vec<Diagnostic>> {
     let files = Files::new();
     let text = format!("dataDir={}\nsecureClientPort=2281\n{STORES}\n{more}", files.dir.path().display());
     let word = |flag: &&str| Word { variable: "JVMFLAGS", text: (*flag).to_owned(), has_quoted_value: false };
     let env_flags = JvmFlags { words: flags.iter().map(word).collect(), ..JvmFlags::default() };
     load(&Sources { file: Some(files.write("zoo.cfg", &text)), env_flags, ..Sources::default() })
-        .expect("valid")
 }
 
 #[test]
 fn the_flag_of_the_jvm_is_the_default_for_revocation_lists() {
     let revocation = |more| {
-        let loaded = with_jvm_flags(&["-Dcom.sun.net.ssl.checkRevocation=true"], more);
+        let loaded = with_jvm_flags(&["-Dcom.sun.net.ssl.checkRevocation=true"], more).expect("valid");
         loaded.config.protection.client.expect("TLS").revocation
     };
     assert_eq!(["", "ssl.crl=false"].map(revocation), [RevocationCheck::Lists, RevocationCheck::None]);
+
+    let errors =
+        with_jvm_flags(&["-Dcom.sun.net.ssl.checkrevocation=true"], "").expect_err("a misspelled protection");
+    assert!(errors[0].message.ends_with("write com.sun.net.ssl.checkRevocation"), "{errors:?}");
 }
 
 #[test]
 fn other_flags_that_restrict_tls_in_a_jvm_give_a_warning() {
     let flags = ["-Djdk.tls.server.protocols=TLSv1.3", "-Djdk.tls.rejectClientInitiatedRenegotiation=true"];
-    let warnings = with_jvm_flags(&flags, "").warnings;
+    let warnings = with_jvm_flags(&flags, "").expect("valid").warnings;
     assert!(
         matches!(&warnings[..], [only] if only.message.starts_with("jdk.tls.server.protocols has no effect")),
         "{warnings:?}"

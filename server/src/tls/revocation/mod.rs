@@ -101,7 +101,8 @@ impl Revocation {
         prefix: &str,
     ) -> io::Result<()> {
         let refused = |why| {
-            let key = if self.responders { "ocsp" } else { "crl" };
+            let key =
+                if self.responders { "ocsp" } else { "crl, or its default com.sun.net.ssl.checkRevocation," };
             io::Error::new(io::ErrorKind::PermissionDenied, format!("{why} ({prefix}{key} asks for that)"))
         };
         let links = trust.links(chain).map_err(|error| refused(format!("{error:#}")))?;
