@@ -288,6 +288,10 @@ class Bench:
             follower.stop()
             secs["a restarted follower"] = self.start(server, [follower])
             follower.stop()
+            # A virtual machine may give free memory back to its host. The wait alone then slows the next start.
+            time.sleep(AWAY_S)
+            secs[f"a follower that was away for {AWAY_S} s without writes"] = self.start(server, [follower])
+            follower.stop()
             load = LOAD.start("run", [other, leader], op="set", sessions=16, depth=16, rate=2000, secs=10**6, until_eof=True)
             try:
                 time.sleep(AWAY_S)
