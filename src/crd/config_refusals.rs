@@ -74,6 +74,7 @@ const REASONS: &[(&str, &[&str])] = &[
         "during a rolling restart, members would disagree about the credentials of clients",
         &["DigestAuthenticationProvider.digestAlg"],
     ),
+    ("set ssl.crl or ssl.quorum.crl", &["com.sun.net.ssl.checkRevocation"]),
     ("the operator introduces the secret in steps; use spec.secretSessionPasswords", &["sessionSecretFile"]),
     (
         "a leader that serves no clients is not ready, so the disruption budget would block every node drain",

@@ -102,7 +102,7 @@ def test_every_admin_command_has_the_same_fields_and_values(pair):
             expected, found = ({key: answer[key] for key in COUNTED} for answer in (expected, found))
         if name == "environment":
             # Our server also has the names of 3.9 for these.
-            expected |= {key.replace("jvm.", "os."): value for key, value in expected.items() if key.startswith("jvm.memory.") and pair[1].impl != JAVA}
+            expected |= {key.replace("jvm.", "os."): value for key, value in expected.items() if key.startswith("jvm.memory.") and pair[1].impl != servers.JAVA}
         if name in ("environment", "system_properties"):
             # Java's own; both tell of the same things under the same names.
             expected, found = ({key: "" for key in answer if name == "environment" or key == "command"} for answer in (expected, found))

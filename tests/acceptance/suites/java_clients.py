@@ -34,7 +34,7 @@ REASONS = {
     "JMXBean": "compares JMX beans with the objects of its own JVM that they stand for",
     "testGlobalSessionInRO": "turns on the local sessions of a server that runs within its own JVM",
     "testLeaderShutdown": "cuts the connections of a leader within its own JVM",
-    "testMultiRead": "sets the limits of `multiRead` within its own JVM. Our server has [other limits](java.md#defaults-that-zookeeper-310-has-changed)",
+    "testMultiRead": "sets the limits of `multiRead` within its own JVM. Our server has other limits",
     "testSeekForRwServer": "keeps a server within its own JVM from taking part in elections",
 }
 INSIDE = "wants a server within its own JVM"
