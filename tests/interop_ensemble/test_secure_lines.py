@@ -63,6 +63,17 @@ def make_lines(tmp_path):
             member.kill()
 
 
+def assert_plain_port_closes_for_good(lines: Lines, member: Member) -> None:
+    """A `reconfig` leaves member 1 only its secure port, and a restart does not undo that."""
+    lines.reconfig(lines.line(1, plain=False))
+    wait_until(lambda: not listens(lines.plain[1]), 30, "the plain port closes")
+
+    member.stop()
+    member.launch()
+    lines.write_with_tls(1)
+    assert not listens(lines.plain[1])
+
+
 @pytest.mark.parametrize("impls", [[OURS, OURS, JAVA], pytest.param([JAVA, JAVA, OURS], marks=pytest.mark.full)], ids=["java-leads", "ours-leads"])
 def test_members_serve_the_ports_of_their_lines(make_lines, impls):
     """Fault: our members refused each NEWLEADER of a leader with such a line."""
@@ -97,13 +108,7 @@ def test_reconfigs_take_a_member_from_plain_to_tls_only_without_a_restart(make_l
         # Java 3.10.0 opens the port too, but closes each connection to it.
         lines.write_with_tls(1)
 
-    lines.reconfig(lines.line(1, plain=False))
-    wait_until(lambda: not listens(lines.plain[1]), 30, "the plain port closes")
-
-    member.stop()
-    member.launch()
-    lines.write_with_tls(1)
-    assert not listens(lines.plain[1])
+    assert_plain_port_closes_for_good(lines, member)
 
 
 @pytest.mark.full
@@ -133,10 +138,4 @@ def test_a_plain_port_that_a_reconfig_has_closed_stays_closed_although_zoo_cfg_n
     member.config.write_text(f"clientPort={lines.plain[1]}\n{member.config.read_text()}")
     member.start()
 
-    lines.reconfig(lines.line(1, plain=False))
-    wait_until(lambda: not listens(lines.plain[1]), 30, "the plain port closes")
-
-    member.stop()
-    member.launch()
-    lines.write_with_tls(1)
-    assert not listens(lines.plain[1])
+    assert_plain_port_closes_for_good(lines, member)

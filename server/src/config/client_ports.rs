@@ -1,4 +1,10 @@
-//! The addresses of the two ports for clients. Each comes from the server line of this member, or from keys of its own.
+//! Finds the addresses at which this member serves clients: one without TLS, and one with it.
+//!
+//! Each has two sources. One is the member's server line, such as `server.1=zk-1:2888:3888;2181;2281`. The other is a pair of keys:
+//! `clientPort` and `clientPortAddress`, or `secureClientPort` and `secureClientPortAddress`.
+//!
+//! The line wins, because all members share it and clients read it in `/zookeeper/config`. A conflict in what the user wrote stops
+//! the start. A conflict that a `reconfig` has caused is only a warning, because the member must come back from its next restart.
 
 use std::net::ToSocketAddrs as _;
 
@@ -20,6 +26,7 @@ pub(super) fn read_plain_address(settings: &mut Settings, own: Option<OwnLine<'_
     let by_keys = read_keys(settings, "clientPort", "clientPortAddress");
     let Some(OwnLine { line: ServerLine { client: Some(by_line), .. }, is_reconfigured }) = own else {
         let address = unless_taken(settings, "clientPort", by_keys, own)?;
+        // The line `;;2281` looks like "TLS only", but as upstream, a forgotten `clientPort` still opens its port.
         if own.is_some_and(|own| own.line.secure_client.is_some()) {
             let text = format!(
                 "clientPort opens {address} without TLS, although this server's line has only a secure port"
@@ -52,10 +59,12 @@ pub(super) fn read_secure_address(settings: &mut Settings, own: Option<OwnLine<'
     }
 
     check_agreement(settings, "secureClientPort", by_keys.as_ref(), by_line, is_reconfigured);
+    // From here on, the `ssl.*` keys count as used, and clients can authenticate with the scheme `x509`.
     settings.line_has_secure_port = true;
     Some(by_line.clone())
 }
 
+/// Warns if the member has no client port, and refuses one port number for both.
 pub(super) fn check_client_ports(
     settings: &mut Settings,
     plain: Option<&HostPort>,
@@ -75,6 +84,7 @@ pub(super) fn check_client_ports(
     }
 }
 
+/// The address that a pair of keys gives, such as `clientPort` and `clientPortAddress`.
 fn read_keys(settings: &mut Settings, port_key: &str, host_key: &str) -> Option<HostPort> {
     // As upstream, port 0 means that the port is not set.
     let port = settings.number_if_set(port_key);
@@ -88,7 +98,9 @@ fn read_keys(settings: &mut Settings, port_key: &str, host_key: &str) -> Option<
     Some(HostPort { host: settings.text_or_default(host_key), port })
 }
 
-/// The address of `key`, unless a `reconfig` has given its number to the other client port. The member must still start then.
+/// The address of `key`, unless a `reconfig` has given its number to the other client port.
+///
+/// For example, `zoo.cfg` has `clientPort=2181`, and the line now ends with `;;2181`. The member then serves TLS on 2181.
 fn unless_taken(
     settings: &mut Settings,
     key: &str,
@@ -116,6 +128,7 @@ fn check_agreement(
     is_reconfigured: bool,
 ) {
     let Some(by_keys) = by_keys else { return };
+    // A key without a host means all addresses, so it fits any host of the line.
     if by_keys.port == by_line.port && (by_keys.is_wildcard() || is_same_address(by_keys, by_line)) {
         return;
     }

@@ -1,5 +1,8 @@
 //! `ssl.*` and `ssl.quorum.*` (upstream `X509Util`, `ClientX509Util`, `QuorumX509Util`): the TLS settings of the
 //! ports for clients and for members. [`crate::tls`] reads the key stores that are named here.
+//!
+//! Each [`Side`] has the same keys below a prefix of its own. For example, `ssl.keyStore.location` is the certificate for clients,
+//! and `ssl.quorum.keyStore.location` the one for other members.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -42,7 +45,7 @@ pub struct Protection {
     pub admin_unified: bool,
 }
 
-/// Reads all of it; `distributed` is false for a standalone server, which has no quorum ports.
+/// Reads which ports use TLS, and the settings of those that do. `distributed` is false for a standalone server, which has no quorum ports.
 pub(super) fn read_protection(
     settings: &mut Settings,
     secure_client_port: Option<HostPort>,
@@ -52,17 +55,18 @@ pub(super) fn read_protection(
     let client_forced = settings.flag("client.forceTls");
     let client = (secure_client_port.is_some() || client_unified || client_forced)
         .then(|| read(settings, Side::Client));
+
+    // A `reconfig` can add a secure client port while the server runs, and the server reads its TLS settings only at the start.
     let may_get_port = client.is_none() && distributed && settings.flag("reconfigEnabled");
     let client_after_reconfig = if may_get_port { read_if_complete(settings, Side::Client) } else { None };
+
     let quorum_dials = settings.flag("sslQuorum");
     let quorum_unified = settings.flag("portUnification");
     let quorum = (distributed && (quorum_dials || quorum_unified)).then(|| read(settings, Side::Quorum));
+
     let (https, admin_unified) = (settings.flag("admin.forceHttps"), settings.flag("admin.portUnification"));
-    let admin = ((https || admin_unified) && !admin_lacks_store(settings))
-        .then(|| read(settings, Side::Quorum))
-        .flatten();
-    let asked = settings.flag("admin.needClientAuth");
-    let client_auth = if asked { ClientAuth::Need } else { ClientAuth::None };
+    let admin = read_admin_tls(settings, https || admin_unified);
+
     Protection {
         secure_client_port,
         client_unified,
@@ -72,18 +76,27 @@ pub(super) fn read_protection(
         quorum_dials,
         quorum_unified,
         quorum: quorum.flatten(),
-        // The clients of the admin port are not members, so the checks for members do not apply. As upstream, that
-        // port has no stores for single roles.
-        admin: admin.map(|admin| TlsConfig {
-            client_auth,
-            verify_clients: false,
-            revocation: RevocationCheck::None,
-            client_key_store: None,
-            server_trust_store: None,
-            ..admin
-        }),
+        admin,
         admin_unified: admin_unified && !https,
     }
+}
+
+/// The TLS settings of the admin port. As upstream, it takes the key store and the trust store of the members.
+fn read_admin_tls(settings: &mut Settings, uses_tls: bool) -> Option<TlsConfig> {
+    let of_members =
+        if uses_tls && !admin_lacks_store(settings) { read(settings, Side::Quorum) } else { None };
+    let client_auth = if settings.flag("admin.needClientAuth") { ClientAuth::Need } else { ClientAuth::None };
+
+    // Its callers are not members, so the checks for members do not apply. Upstream's admin port also ignores
+    // `client.keyStore` and `server.trustStore`.
+    Some(TlsConfig {
+        client_auth,
+        verify_clients: false,
+        revocation: RevocationCheck::None,
+        client_key_store: None,
+        server_trust_store: None,
+        ..of_members?
+    })
 }
 
 /// True if the admin port should use TLS and has no key. As upstream, the server then runs without that port.

@@ -43,7 +43,7 @@ fn one(op: i32, mut record: &[u8], each: &mut impl FnMut(&[u8], usize)) -> Optio
     Some(())
 }
 
-/// The first element of `path`. None for the root.
+/// The first element of `path`, as `path::top` finds it. None for the root. It takes bytes, which saves a check for UTF-8.
 pub(super) fn top_node(path: &[u8]) -> Option<&[u8]> {
     path.strip_prefix(b"/")?.split(|byte| *byte == b'/').next().filter(|name| !name.is_empty())
 }

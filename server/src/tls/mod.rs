@@ -1,6 +1,8 @@
 //! TLS for the ports of clients, members and operators (upstream `X509Util`, `SSLContextAndOptions`): rustls, with
 //! keys and trusted certificates from the files that the configuration names.
 //!
+//! A *side* is a group of ports with its own settings: those for clients, those between members, or the one for metrics.
+//!
 //! No fault disables a check. A file that cannot be used ends the start. If it becomes unusable later, the
 //! certificates that were read before stay in force.
 //!
@@ -12,6 +14,7 @@ mod failure;
 mod jks;
 mod keys;
 pub mod names;
+mod own_chain;
 mod pem;
 mod provider;
 mod purpose;
@@ -36,19 +39,19 @@ use tokio::net::TcpStream;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 use tokio_rustls::rustls::client::Resumption;
-use tokio_rustls::rustls::client::danger::ServerCertVerifier as _;
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use tokio_rustls::rustls::server::NoServerSessionStorage;
 use tokio_rustls::rustls::server::danger::ClientCertVerifier as _;
-use tokio_rustls::rustls::{CertificateError, ClientConfig, Error, ServerConfig, SupportedProtocolVersion};
+use tokio_rustls::rustls::{ClientConfig, ServerConfig, SupportedProtocolVersion};
 use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
 use tracing::{error, info, warn};
 
 pub use self::client::TlsClient;
 pub use self::failure::is_abandoned;
+use self::own_chain::{HandshakeRole, OwnChain, warn_of_first_refusal};
 use self::provider::provider;
 use self::revocation::{HANDSHAKE_PATIENCE, Revocation};
-use self::stores::{Identity, read_identity, read_trusted};
+use self::stores::{read_identity, read_trusted};
 use self::trust::Trust;
 use crate::config::Side;
 use crate::config::tls::{ClientAuth, StoreConfig, TlsConfig};
@@ -273,44 +276,6 @@ pub fn peer_certificates(stream: &TlsStream<TcpStream>) -> &[CertificateDer<'sta
     stream.get_ref().1.peer_certificates().unwrap_or_default()
 }
 
-/// A store with the certificates that were read from it.
-type Loaded<'a, T> = (&'a StoreConfig, &'a T);
-
-/// The role in which a certificate is shown.
-#[derive(Clone, Copy, Debug)]
-enum Role {
-    Server,
-    Client,
-}
-
-/// Warns if a peer with the same trust store would refuse this server. So the first member with such a certificate tells the user.
-/// Returns false if it has warned.
-fn check_own_chain(
-    (key_store, identity): Loaded<'_, Identity>,
-    (trust_store, trust): Loaded<'_, Arc<Trust>>,
-    role: Role,
-    side: Side,
-) -> bool {
-    let Some((own, others)) = identity.chain.split_first() else { return true };
-    let (now, any_name) = (UnixTime::now(), ServerName::from(IpAddr::from([0; 4])));
-    let refusal = match role {
-        Role::Server => trust.verify_server_cert(own, others, &any_name, &[], now).err(),
-        Role::Client => trust.verify_client_cert(own, others, now).err(),
-    };
-    let Some(Error::InvalidCertificate(fault)) = refusal else { return true };
-
-    // Clients may trust another authority, and an expiry has its own warning.
-    match fault {
-        CertificateError::UnknownIssuer if side != Side::Quorum => true,
-        CertificateError::Expired | CertificateError::ExpiredContext { .. } => true,
-        fault => {
-            let (store, cause) = (&key_store.key, failure::of_certificate(&fault, &trust_store.key));
-            warn!(store, cause, "the programs of ZkEnsemble will refuse the certificate of this server");
-            false
-        }
-    }
-}
-
 impl Contexts {
     fn load(config: &TlsConfig) -> anyhow::Result<Self> {
         let suites = config.cipher_suites.clone();
@@ -321,12 +286,14 @@ impl Contexts {
         let versions: Vec<_> = config.versions.iter().filter(usable).copied().collect();
         let provider = provider(suites.clone());
 
+        // A member accepts connections with `keyStore`. It dials with `client.keyStore`, if that is set.
         let identity = read_identity(&config.key_store, &provider)?;
         let own_for_dialing =
             config.client_key_store.as_ref().map(|store| read_identity(store, &provider)).transpose()?;
         let dialing_identity = own_for_dialing.as_ref().unwrap_or(&identity);
         let expires = [identity.expires, dialing_identity.expires].into_iter().flatten().min();
 
+        // It checks those that it dials against `trustStore`, and those that it accepts against `server.trustStore`, if that is set.
         let read_trust = |store: &StoreConfig| {
             Trust::new(read_trusted(store)?, provider.clone(), config.client_auth == ClientAuth::Need)
         };
@@ -336,14 +303,28 @@ impl Contexts {
             None => trust_in_servers.clone(),
         };
 
-        if let Some(trust) = config.trust_store.as_ref().zip(trust_in_servers.as_ref())
-            && check_own_chain((&config.key_store, &identity), trust, Role::Server, config.side)
-            && config.side == Side::Quorum
-            && let Some(trust) = config.store_for_accepting().zip(trust_in_clients.as_ref())
-        {
-            let store = config.client_key_store.as_ref().unwrap_or(&config.key_store);
-            check_own_chain((store, dialing_identity), trust, Role::Client, config.side);
-        }
+        let as_server =
+            config.trust_store.as_ref().zip(trust_in_servers.as_deref()).map(|(trust_store, trust)| {
+                OwnChain {
+                    role: HandshakeRole::Server,
+                    key_store: &config.key_store,
+                    chain: &identity.chain,
+                    trust_store,
+                    trust,
+                }
+            });
+        let as_client =
+            config.store_for_accepting().zip(trust_in_clients.as_deref()).map(|(trust_store, trust)| {
+                OwnChain {
+                    role: HandshakeRole::Client,
+                    key_store: config.client_key_store.as_ref().unwrap_or(&config.key_store),
+                    chain: &dialing_identity.chain,
+                    trust_store,
+                    trust,
+                }
+            });
+        let dials_others = config.side == Side::Quorum;
+        warn_of_first_refusal(as_server.into_iter().chain(as_client.filter(|_| dials_others)), config.side);
 
         let client =
             ClientConfig::builder_with_provider(provider.clone()).with_protocol_versions(&versions)?;

@@ -1,4 +1,7 @@
 //! Counts the answered requests of a connection by their operation, for upstream's series `op_count_*`.
+//!
+//! All connections share the counters of the server, and an atomic update for each request would slow them. So a connection counts
+//! here while it answers a batch of requests, and the server then adds these counts to its own.
 
 use zk_jute::OpCode;
 
@@ -58,6 +61,7 @@ impl CountedOperation {
         (Self::WhoAmI, "op_count_who_am_i"),
     ];
 
+    /// The counter of `op`. Logins have none, as upstream. An extension of ClickHouse Keeper counts as the nearest operation.
     const fn of(op: OpCode) -> Option<Self> {
         Some(match op {
             OpCode::AddWatch => Self::AddWatch,
@@ -98,11 +102,11 @@ impl CountedOperation {
     }
 }
 
-/// The counts of one round of a connection.
+/// The requests that a connection has answered since the server last took its counts.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub struct OperationCounts {
     counts: [u32; CountedOperation::ALL.len()],
-    /// A bit for each count above 0. A round usually has one operation, so this saves a look at all counts.
+    /// A bit for each count above 0. A batch usually has only one kind of operation, so the server can skip the other 22 counts.
     nonzero: u32,
 }
 
@@ -116,7 +120,7 @@ impl OperationCounts {
         self.nonzero |= 1 << index;
     }
 
-    /// Each count above 0, with the operation as `CountedOperation as usize`.
+    /// Each count above 0, with the index of its operation (`CountedOperation as usize`).
     pub fn nonzero(&self) -> impl Iterator<Item = (usize, u32)> {
         let mut remaining = self.nonzero;
         std::iter::from_fn(move || {
