@@ -358,4 +358,6 @@ pub enum HaltReason {
     DiskFailed(String),
     DiskFull(String),
     CorruptData(String),
+    /// The settings do not fit the data.
+    Misconfigured(String),
 }

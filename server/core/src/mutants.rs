@@ -106,6 +106,9 @@ pub const ALL: &[(&str, &str)] = &[
         "probe_outlives_its_role",
         "a follower serves early because of an earlier role's resync, and repeats a write",
     ),
+    ("earlier_ensemble_wins", "a voter with data from before the file `initialize` undoes new writes"),
+    ("observer_with_more_ignored", "voters that have lost their data go on beside an observer that has it"),
+    ("yield_outlives_its_cause", "a member that serves still tells others that it will give up its data"),
     ("late_voters_epoch_forgotten", "leaders step down again and again for a slow voter that skips epochs"),
     (
         "newer_member_keeps_its_vote",

@@ -84,6 +84,17 @@ impl EpochTable {
         HistoryPoint { zxid, began_ms: row.and_then(|row| row.began_ms) }
     }
 
+    /// The earliest time at which this history is known to have existed.
+    pub fn oldest_ms(&self) -> Option<i64> {
+        self.0.iter().find_map(|row| row.began_ms)
+    }
+
+    /// When an ensemble began this history with an empty tree. `None` if the table does not reach back that far.
+    pub fn began_empty_ms(&self) -> Option<i64> {
+        let [empty, first, ..] = self.0.as_slice() else { return None };
+        if empty.zxid == Zxid::ZERO { first.began_ms } else { None }
+    }
+
     /// True if an epoch of this history ends with `last`, and `next` is of the one after it.
     pub fn goes_on(&self, last: Zxid, next: Zxid) -> bool {
         self.0.windows(2).any(|rows| rows[0].zxid == last && rows[1].zxid.epoch() == next.epoch())
@@ -127,6 +138,8 @@ pub struct Lineage {
     pub match_zxids: BTreeMap<ServerId, Zxid>,
     /// The trees that the member has written as its last snapshots.
     pub snapshots: BTreeMap<Zxid, Fingerprint>,
+    /// The member has last served with other voters, on these very files. Those voters may still serve.
+    pub has_other_voters: bool,
 }
 
 /// Equal trees have equal fingerprints on each member.

@@ -112,9 +112,12 @@ fn drain_report(reason: Option<&HaltReason>) -> DrainReport {
         Some(HaltReason::Drained { zxid, resigned }) => {
             DrainReport { drained: true, zxid: zxid.to_string(), resigned: *resigned, error: None }
         }
-        Some(HaltReason::DiskFailed(why) | HaltReason::DiskFull(why) | HaltReason::CorruptData(why)) => {
-            failed(why)
-        }
+        Some(
+            HaltReason::DiskFailed(why)
+            | HaltReason::DiskFull(why)
+            | HaltReason::CorruptData(why)
+            | HaltReason::Misconfigured(why),
+        ) => failed(why),
     }
 }
 

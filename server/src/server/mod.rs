@@ -313,6 +313,10 @@ fn exit_of(reason: &HaltReason) -> Exit {
             error!(error = %why, "the data cannot be used");
             Exit::CorruptData
         }
+        HaltReason::Misconfigured(why) => {
+            error!(error = %why, "the settings do not fit the data");
+            Exit::Usage
+        }
     }
 }
 

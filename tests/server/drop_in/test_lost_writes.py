@@ -9,7 +9,7 @@ import time
 
 import pytest
 from hosts import INIT_LIMIT_S, Hosts, value_of
-from restores import BACK_UP, MOVE_AWAY, RESTORE
+from restores import BACK_UP, MOVE_AWAY, PUT_BACK, RESTORE
 from zkharness.clients import client
 from zkharness.servers import OURS, READY_TIMEOUT_S, server_binary, wait_until
 
@@ -225,6 +225,77 @@ def test_a_member_that_returns_to_a_shortened_list_undoes_no_write(tmp_path, set
         hosts.stop()
         hosts.start(3, 1)
         assert all(member.nodes() == {"old", "since"} for member in hosts.running())
+
+
+def test_a_voter_from_before_the_file_initialize_undoes_no_write(hosts):
+    for name in ("old", "older"):
+        hosts.start()
+        hosts.write(name)
+        hosts.stop()
+    hosts.run(f'{MOVE_AWAY}; touch "$DIR/initialize"', 1, 2)
+    hosts.start(1, 2)
+    hosts.write("since")
+    hosts.stop()
+
+    boot(hosts, 3, 1)
+    assert_no_service(hosts)
+    assert "the data of server 3 is from before this ensemble began" in status_of(hosts[1])
+    hosts.start(2)
+    hosts.wait_ready()
+    assert all(member.nodes() == {"since"} for member in hosts.members)
+    assert only_copies_of(hosts[3], "older")
+
+
+@pytest.mark.parametrize("remedy", ["restore", "trust"])
+def test_emptied_voters_wait_for_an_observer_that_has_the_data(tmp_path, remedy):
+    with Hosts(tmp_path, OURS, size=4) as hosts:
+        for member in hosts.members:
+            member.shell("sed -i '/^server.4/s/$/:observer/' zoo.cfg")
+        hosts.start()
+        hosts.write("old")
+        hosts.stop(1, 2, 3)
+        hosts.run(MOVE_AWAY, 1, 2, 3)
+        boot(hosts, 1, 2, 3)
+
+        assert_no_service(hosts)
+        assert all("observer 4 has writes that no voter has" in status_of(voter) for voter in hosts.some(1, 2, 3))
+        if remedy == "trust":
+            for voter in hosts.some(1, 2):
+                trust(voter)
+            hosts.wait_ready()
+            assert only_copies_of(hosts[4], "old")
+        else:
+            hosts.stop()
+            hosts.run(BACK_UP, 4)
+            hosts.run(f'rm -r "$DIR/version-2"; {PUT_BACK}', 1, 2, 3)
+            hosts.start()
+            assert all(member.nodes() == {"old"} for member in hosts.members)
+
+
+def test_a_member_does_not_run_standalone_beside_the_other_voters(hosts):
+    hosts.start()
+    hosts.write("old")
+    time.sleep(1)  # members learn the voters from a PING, which comes once in a tick
+    hosts.stop()
+    hosts[1].shell("sed -i '/^server.[23]/d' zoo.cfg")
+
+    for _ in range(2):
+        assert hosts[1].launch().process.wait(READY_TIMEOUT_S) == 2
+        assert "standaloneEnabled=false" in hosts[1].said()
+    hosts[1].configure("standaloneEnabled", "false")
+    hosts.start(1)
+    hosts.write("since")
+
+    # The ensemble has only this voter now, so it may run standalone. So may a copy of another member.
+    time.sleep(1)
+    hosts.stop()
+    hosts.run(f"{BACK_UP}; {RESTORE}", 2)
+    for member in hosts.some(1, 2):
+        member.shell("sed -i '/^server\\./d;/^standaloneEnabled/d' zoo.cfg")
+    for _ in range(2):
+        hosts.start(1, 2)
+        assert [member.nodes() for member in hosts.some(1, 2)] == [{"old", "since"}, {"old"}]
+        hosts.stop()
 
 
 def test_a_member_keeps_its_files_if_a_restored_leader_cannot_prove_that_it_has_them(hosts):

@@ -20,6 +20,7 @@ mod admin_actions;
 mod audit;
 mod commands;
 mod drain;
+mod earlier_ensemble;
 mod failed_attempts;
 mod handover_pause;
 mod headroom;
@@ -44,7 +45,7 @@ mod votes;
 mod waiting;
 mod watch_guard;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use zk_jute::damage::{LastAcked, LogPosition};
@@ -150,6 +151,8 @@ struct VoteRecovery {
     /// The member has undone a resync, because no voter had its history. That resync was allowed, so the member needs no
     /// operator's permission for the next one.
     has_taken_files_back: bool,
+    /// See [`earlier_ensemble`]. Bound: the voters.
+    earlier_voters: BTreeSet<ServerId>,
 }
 
 /// A stop under way.
@@ -289,6 +292,7 @@ impl Peer {
 
         // Any input can have made one of these due.
         self.apply_remaining_commits(parts);
+        self.drop_needless_yield();
         // A member that suspects its tree ends its role, because members compare their trees when they synchronize.
         self.leave_if_suspect(parts);
         // The role gets the client commands for which it had no room earlier.

@@ -43,6 +43,10 @@ const PAUSE_MS_MAX: u64 = 1_000;
 /// Longest backoff, ticks: a minute with the usual tick.
 const BACKOFF_TICKS_MAX: u64 = 30;
 
+const MEMBERS_MISSING: &str = "this server has been a member of an ensemble, and would now run standalone beside the other voters, \
+     so that writes would be lost. Put the server.N lines of all members back. If the others are gone for good, leave only the line \
+     of this server, and set standaloneEnabled=false";
+
 impl Peer {
     /// Ends the role. The next one begins when all disk operations are complete.
     pub(super) fn leave(&mut self, parts: &mut CtxParts<'_>, why: &str) {
@@ -227,6 +231,10 @@ impl Peer {
                 let text = "the data was set aside, and a standalone server has no leader that would replace it. Start it as a member, \
                      or run `zk-server trust` to take the data back";
                 return self.halt(parts, HaltReason::CorruptData(text.to_owned()));
+            }
+            // The other voters may go on meanwhile. Then either their writes or those of this server would be lost.
+            if self.member.lineage_tracker.has_other_voters() {
+                return self.halt(parts, HaltReason::Misconfigured(MEMBERS_MISSING.to_owned()));
             }
             let mut ctx = parts.ctx(&mut self.member);
             let standalone = Standalone::start(&mut ctx);

@@ -82,7 +82,7 @@ impl Peer {
             self.reported_history().unwrap_or((HistoryKind::Unknown, LogPosition::default()));
         // The last commit that `to` is known to have logged. If its log ends earlier, it learns that it has lost data.
         let match_zxid = self.member.lineage_tracker.match_zxid_of(to, self.member.journal.durable());
-        HistoryReport { kind, last_acked, match_zxid }
+        HistoryReport { kind, last_acked, match_zxid, oldest_ms: self.member.journal.epochs().oldest_ms() }
     }
 
     /// Returns `None` if this member does not know how much it has.
@@ -176,10 +176,14 @@ impl Peer {
     }
 
     pub(super) fn ask_all(&self, parts: &mut CtxParts<'_>) {
-        for voter in self.member.quorum().voters() {
-            if voter != self.member.my_id() {
-                self.ask(parts, voter);
-            }
+        let mut members = self.member.quorum().voters();
+        if self.unverified_cause().is_some() {
+            members.extend(self.member.members().committed.observers());
+        }
+
+        members.remove(&self.member.my_id());
+        for member in members {
+            self.ask(parts, member);
         }
     }
 }
@@ -242,9 +246,6 @@ impl Peer {
     }
 
     /// Skips epochs if a person has written a list of members that leaves voters out, because those may have gone on meanwhile.
-    ///
-    /// A standalone server does not skip. A missing list is more often a mistake than a decision, and its writes must not outrank
-    /// those of the ensemble when the member returns.
     pub(super) fn notice_dropped_voters(&mut self, wall_ms: i64) {
         let member = &self.member;
         let is_written_voter = member.config.membership.is_some()

@@ -19,7 +19,8 @@ impl Peer {
         }
 
         let lacks_own_vote = self.member.data_state.voting_rule() != VotingRule::Own;
-        let is_needed = lacks_own_vote || self.voters_without_own_vote().next().is_some();
+        let ignores_voters = !self.vote_recovery.earlier_voters.is_empty();
+        let is_needed = lacks_own_vote || ignores_voters || self.voters_without_own_vote().next().is_some();
         is_needed.then_some(self.next_vote_check)
     }
 
@@ -78,6 +79,11 @@ impl Peer {
     fn wait_of_others(&self) -> Option<VoteWait> {
         if self.member.data_state.voting_rule() != VotingRule::Own || self.member.is_observer() {
             return None;
+        }
+
+        let earlier: Vec<ServerId> = self.vote_recovery.earlier_voters.iter().copied().collect();
+        if !earlier.is_empty() {
+            return Some(VoteWait::beside_earlier_ensemble(&earlier));
         }
 
         // If too few voters run, only a start of the others helps, and `zk-server status` says so already.

@@ -41,6 +41,17 @@ impl Peer {
             parts.out.emit(Effect::Observe(Observation::LinkFault { peer: from, why }));
             return;
         }
+        if self.hear_earlier_ensemble(from, notification) {
+            // Only a member that has a leader answers, which makes the sender give up its data.
+            let is_voter = true;
+            return self.notified_outside_election(parts, from, is_voter, notification);
+        }
+
+        if let Some(report) = HistoryReport::read(notification)
+            && self.member.members().committed.line(from).is_some()
+        {
+            self.replies.record_last_report(from, report);
+        }
         // The notification has brought a newer configuration, which has ended the election or the leadership.
         if self.members_announced(parts, from, notification) {
             return;
@@ -56,6 +67,8 @@ impl Peer {
             self.hear_report(parts, from, notification);
             // An admin action that polls the voters takes the notification as an answer.
             self.action_heard(parts, from, notification);
+        } else if self.unverified_cause().is_some() {
+            self.reconsider_vote(parts);
         }
         if notification.state == PeerState::Looking {
             // Only members without a leader send transactions for damaged logs, so this sender is worth asking soon.

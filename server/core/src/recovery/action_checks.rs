@@ -312,11 +312,7 @@ mod tests {
     /// Fault: a voter that was still loading counted as one without data.
     #[test]
     fn a_member_waits_for_the_zxid_of_a_voter_that_loads() {
-        let report = HistoryReport {
-            kind: HistoryKind::Unknown,
-            last_acked: LogPosition::default(),
-            match_zxid: Zxid::ZERO,
-        };
+        let report = HistoryReport::of(HistoryKind::Unknown, LogPosition::default());
         let loads = |voter| (voter, report.add_to(vote(PeerState::Looking, voter, -1)));
 
         assert_eq!(for_survivor(&[loads(SURVIVOR), looks_with(THIRD, -1)]), ["pending", "refused"]);

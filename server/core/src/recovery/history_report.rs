@@ -42,20 +42,28 @@ pub(crate) struct HistoryReport {
     /// The last commit that the sender knows the *receiver* to have logged, like Raft's match index. No leader removes a commit. So
     /// if the log of the receiver ends earlier, its files have gone back to an older state, as after a restore.
     pub match_zxid: Zxid,
+    /// See [`zk_jute::epochs::EpochTable::oldest_ms`].
+    pub oldest_ms: Option<i64>,
 }
 
 impl HistoryReport {
+    /// A report that says nothing but its kind and its position. Every log reaches the `match_zxid` zero.
+    pub(crate) const fn of(kind: HistoryKind, last_acked: LogPosition) -> Self {
+        Self { kind, last_acked, match_zxid: Zxid::ZERO, oldest_ms: None }
+    }
+
     /// A sender that does not know how much it has counts as one with data. Otherwise empty members could begin a new ensemble
     /// without the writes that it may have.
     pub(crate) fn has_data(&self) -> bool {
         self.kind == HistoryKind::Unknown || self.last_acked.1 > Zxid::ZERO
     }
 
-    /// Puts the comment `#history KIND EPOCH ZXID MATCH_ZXID` before the configuration. A notification without a configuration
-    /// gets no report.
+    /// Puts the comment `#history KIND EPOCH ZXID MATCH_ZXID [OLDEST_MS]` before the configuration. A notification without a
+    /// configuration gets no report.
     pub(crate) fn add_to(self, mut notification: Notification) -> Notification {
         let (word, (epoch, zxid)) = (KINDS[self.kind as usize].1, self.last_acked);
-        let line = format!("{PREFIX}{word} {epoch} {} {}\n", zxid.0, self.match_zxid.0);
+        let oldest = self.oldest_ms.map(|oldest_ms| format!(" {oldest_ms}")).unwrap_or_default();
+        let line = format!("{PREFIX}{word} {epoch} {} {}{oldest}\n", zxid.0, self.match_zxid.0);
         notification.config = notification.config.map(|text| [line.as_bytes(), &text].concat().into());
         notification
     }
@@ -71,7 +79,8 @@ impl HistoryReport {
         let epoch = Epoch::try_from(non_negative(words.next()?)?).ok()?;
         let zxid = Zxid(non_negative(words.next()?)?);
         let match_zxid = Zxid(non_negative(words.next()?)?);
-        Some(Self { kind, last_acked: (epoch, zxid), match_zxid })
+        let oldest_ms = words.next().and_then(non_negative);
+        Some(Self { kind, last_acked: (epoch, zxid), match_zxid, oldest_ms })
     }
 
     /// Derives a report from the vote of a Java server or an earlier release. Such a member has no more than the candidate that
@@ -85,11 +94,7 @@ impl HistoryReport {
         // The sender says that its own history is empty, by a flag or, if it is a Java server, by a vote with epoch and zxid 0.
         // It may have lost its disk, so it does not count as intact.
         if VoteFlag::Empty.is_in(notification) {
-            return Some(Self {
-                kind: HistoryKind::Restored,
-                last_acked: LogPosition::default(),
-                match_zxid: Zxid::ZERO,
-            });
+            return Some(Self::of(HistoryKind::Restored, LogPosition::default()));
         }
 
         // A negative zxid is `Zxid::NONE`: the sender has no vote to give. A vote for this member may be for the history that it
@@ -98,14 +103,9 @@ impl HistoryReport {
             return None;
         }
 
-        // The candidate's position stands in for the sender's, as an upper bound. A vote says nothing about what the receiver has
-        // logged, so `match_zxid` is zero, which every log reaches.
+        // The candidate's position stands in for the sender's, as an upper bound.
         let epoch = Epoch::try_from(notification.peer_epoch).ok()?;
-        Some(Self {
-            kind: HistoryKind::Intact,
-            last_acked: (epoch, notification.zxid),
-            match_zxid: Zxid::ZERO,
-        })
+        Some(Self::of(HistoryKind::Intact, (epoch, notification.zxid)))
     }
 }
 
@@ -133,10 +133,16 @@ mod tests {
         for (kind, word) in
             KINDS.map(|(kind, _)| kind).into_iter().zip(["whole", "back", "withheld", "unknown"])
         {
-            let report = HistoryReport { kind, last_acked: (Epoch::new(2), Zxid(17)), match_zxid: Zxid(11) };
+            let report =
+                HistoryReport { match_zxid: Zxid(11), ..HistoryReport::of(kind, (Epoch::new(2), Zxid(17))) };
             let told = VoteFlag::Unreliable.add_if(true, report.add_to(vote.clone()));
             assert_eq!(told.config, Some(format!("#unreliable\n#history {word} 2 17 11\nversion=0").into()));
             assert_eq!((HistoryReport::read(&told), HistoryReport::read(&vote)), (Some(report), None));
+
+            let dated = HistoryReport { oldest_ms: Some(900), ..report };
+            let told = dated.add_to(vote.clone());
+            assert_eq!(told.config, Some(format!("#history {word} 2 17 11 900\nversion=0").into()));
+            assert_eq!(HistoryReport::read(&told), Some(dated));
         }
     }
 }

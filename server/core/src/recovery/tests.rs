@@ -109,7 +109,7 @@ fn deliver(replies: &mut VoterReplies, from: ServerId, voter: Voter, now_ms: u64
         return;
     };
 
-    let report = HistoryReport { kind, last_acked, match_zxid: Zxid::ZERO };
+    let report = HistoryReport::of(kind, last_acked);
     if delivery == Delivery::AfterRestore {
         replies.record_report(from, HistoryReport { kind: HistoryKind::Restored, ..report }, now);
     }

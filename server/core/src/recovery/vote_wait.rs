@@ -51,7 +51,7 @@ impl Attendance {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct VoteWait {
     pub text: String,
-    /// The absent voters for which this member withholds its vote.
+    /// The members for which this member withholds its vote.
     pub awaited: Vec<ServerId>,
     /// False if this member votes, and only others withhold their votes.
     pub is_own: bool,
@@ -121,7 +121,15 @@ impl VoteWait {
                  server says. To go on without its data, stop it and run `zk-server trust` on {}",
                 Self::EACH
             );
-            return Some(Self::own(text, attendance));
+            return Some(Self::own_for(voter, text, attendance));
+        }
+        if let Some(observer) = decision.newer_observer {
+            let text = format!(
+                "{cause}, and observer {observer} has writes that no voter has. To keep them, restore the voters from a copy of \
+                 its files. To give them up, run `zk-server trust` on {}",
+                Self::EACH
+            );
+            return Some(Self::own_for(observer, text, attendance));
         }
         if decision.step != VoteStep::WaitForVoters {
             return None;
@@ -144,6 +152,25 @@ impl VoteWait {
         };
         let text = format!("the data of {members} is empty, copied or incomplete, so {effect}");
         Self { text, awaited: Vec::new(), is_own: false }
+    }
+
+    /// This member votes, but ignores the voters in `earlier`, whose data is of an earlier ensemble.
+    pub(crate) fn beside_earlier_ensemble(earlier: &[ServerId]) -> Self {
+        let members = format!("server {}", listed(earlier));
+        let text = format!(
+            "the data of {members} is from before this ensemble began empty, and would replace all writes since, so that vote does \
+             not count. Start the other voters. If they are gone for good, move version-2 away on {members}, and restart it"
+        );
+        Self { text, awaited: Vec::new(), is_own: false }
+    }
+
+    /// A wait for a `running` member, besides the absent voters.
+    fn own_for(running: ServerId, text: String, attendance: Attendance) -> Self {
+        let mut wait = Self::own(text, attendance);
+        if !wait.awaited.contains(&running) {
+            wait.awaited.push(running);
+        }
+        wait
     }
 
     fn own(text: String, attendance: Attendance) -> Self {

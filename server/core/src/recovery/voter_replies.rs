@@ -10,6 +10,7 @@
 //! | column | what it says | since | read by |
 //! |---|---|---|---|
 //! | [`ReportedHistory`] | where the voter's log ends | this member last served | [`super::voting`] |
+//! | the last report, also of an observer | whether a member without a vote has more than the voters | this member last served | [`super::voting`] |
 //! | [`PolledVote`] | whom the voter follows or votes for | an admin action began its poll | [`super::action_checks`] |
 //! | the last acknowledged position | how much the voter may have acknowledged | this member found its logs damaged | the log repair |
 //! | `Candidate` | whom the voter voted for in a poll | the log repair began, or last asked the voter | the log repair |
@@ -121,6 +122,7 @@ pub(crate) struct Candidate {
 #[derive(Debug, Default)]
 struct Reply {
     history: Option<ReportedHistory>,
+    last_report: Option<HistoryReport>,
     vote: Option<PolledVote>,
     last_acked: Option<LogPosition>,
     /// Its candidate since the log repair last asked it. A Java server does not answer the question of a log repair, so its vote
@@ -131,6 +133,7 @@ struct Reply {
 impl Reply {
     const fn is_empty(&self) -> bool {
         self.history.is_none()
+            && self.last_report.is_none()
             && self.vote.is_none()
             && self.last_acked.is_none()
             && self.candidate_for_repair.is_none()
@@ -170,15 +173,24 @@ impl VoterReplies {
         messages
     }
 
+    /// Call it for voters too, because this member may not know yet that the sender has become an observer.
+    pub(crate) fn record_last_report(&mut self, from: ServerId, report: HistoryReport) {
+        self.rows.entry(from).or_default().last_report = Some(report);
+    }
+
+    pub(crate) fn reports_of_observers(
+        &self,
+        quorum: &QuorumVerifier,
+    ) -> impl Iterator<Item = (ServerId, HistoryReport)> {
+        let observers = self.rows.iter().filter(|(member, _)| !quorum.is_voter(**member));
+        observers.filter_map(|(observer, reply)| Some((*observer, reply.last_report?)))
+    }
+
     /// Records that a voter serves under a leader. Its last report stays, because that still bounds what this member has lost.
     pub(crate) fn record_has_leader(&mut self, from: ServerId, now: Instant) {
         // A voter without an earlier report gets one that names no data. This call counts no message, so that stand-in is
         // unconfirmed, and never shows that the voter has no more.
-        let no_report = HistoryReport {
-            kind: HistoryKind::Intact,
-            last_acked: LogPosition::default(),
-            match_zxid: Zxid::ZERO,
-        };
+        let no_report = HistoryReport::of(HistoryKind::Intact, LogPosition::default());
         let row = self.rows.entry(from).or_default();
         row.history.get_or_insert(ReportedHistory::unconfirmed(no_report, now)).has_leader = true;
     }
@@ -208,7 +220,10 @@ impl VoterReplies {
     }
 
     pub(crate) fn forget_reports(&mut self) {
-        self.clear(|_, reply| reply.history = None);
+        self.clear(|_, reply| {
+            reply.history = None;
+            reply.last_report = None;
+        });
     }
 
     pub(crate) fn forget_reports_of_former_voters(&mut self, quorum: &QuorumVerifier) {

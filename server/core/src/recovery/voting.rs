@@ -44,7 +44,7 @@ use zk_jute::damage::{LogPosition, covers};
 use zk_jute::{ServerId, Zxid};
 
 use super::data_state::VotingRule;
-use super::history_report::HistoryKind;
+use super::history_report::{HistoryKind, HistoryReport};
 use super::voter_replies::{ReportedHistory, VoterReplies};
 use crate::config::{PeerConfig, QuorumVerifier};
 use crate::mutants::{mutant, mutate};
@@ -117,6 +117,8 @@ pub(crate) struct VoteDecision {
     /// position that no candidate has. If the voter is only reading its disk, or can repair its log, the wait ends by itself.
     /// Otherwise a person must act.
     pub blocked_by: Option<ServerId>,
+    /// An observer for which the member waits, because it may have commits that no voter has.
+    pub newer_observer: Option<ServerId>,
     /// The member goes on, although nothing proves that the voters that it has heard have each commit. A disk with more may
     /// return, so the next leader must [skip epochs](zk_jute::epochs::skip_epochs).
     pub may_lose_commits: bool,
@@ -179,10 +181,46 @@ pub(crate) enum VoteStep {
 /// | 8 | any | the highest position has this member's last zxid | resume with the own log |
 /// | 9 | any | it has another zxid, which a later epoch can make a lower one | vote only for a log that covers that position |
 ///
+/// Unless intact voters have each commit, an observer that has reported more than the highest position turns each step into a
+/// wait, if the member is not allowed. An absent observer holds nothing up, because a new ensemble needs only its voters.
+///
 /// An example of a lower zxid in row 9: this member's log ends at 1/9, and B has entered epoch 2 with a log that ends at 1/6.
 /// B's position is the higher one, because the epoch is compared first. The leader of epoch 2 began without 1/7 to 1/9, so
 /// those were never committed. This member votes for a log such as B's, and not for its own longer one.
 pub(crate) fn decide_vote(replies: &VoterReplies, input: &VoteInput<'_>) -> VoteDecision {
+    let decision = decide_among_voters(replies, input);
+    if decision.step == VoteStep::WaitForVoters {
+        return decision;
+    }
+
+    let newer_observer = newer_observer(replies, input);
+    mutate!(mutant!("observer_with_more_ignored") => newer_observer = None);
+    if newer_observer.is_none() {
+        return decision;
+    }
+    if input.is_allowed() {
+        return VoteDecision { may_lose_commits: true, ..decision };
+    }
+    VoteDecision { newer_observer, ..VoteDecision::WAIT }
+}
+
+/// An observer that may have the only copy of a commit. Its report counts at any age, because it may only be restarting.
+fn newer_observer(replies: &VoterReplies, input: &VoteInput<'_>) -> Option<ServerId> {
+    let reports = RecentReports::of(replies, &input.settings, input.now);
+    if intact_voters_have_each_commit(&reports, input.quorum) {
+        return None;
+    }
+
+    let highest = reports.highest_position(input.own);
+    let may_have_more = |report: &HistoryReport| {
+        report.kind == HistoryKind::Unknown || (report.has_data() && !covers(highest, report.last_acked))
+    };
+    let (observer, _) =
+        replies.reports_of_observers(input.quorum).find(|(_, report)| may_have_more(report))?;
+    Some(observer)
+}
+
+fn decide_among_voters(replies: &VoterReplies, input: &VoteInput<'_>) -> VoteDecision {
     if input.cause == UnverifiedCause::Empty {
         // Row 1.
         let has_survivor = input.admin_override == AdminOverride::SurvivorChosen;
@@ -207,6 +245,14 @@ impl VoteDecision {
         step: VoteStep::Vote(VotingRule::Own),
         absent: Vec::new(),
         blocked_by: None,
+        newer_observer: None,
+        may_lose_commits: false,
+    };
+    const WAIT: Self = Self {
+        step: VoteStep::WaitForVoters,
+        absent: Vec::new(),
+        blocked_by: None,
+        newer_observer: None,
         may_lose_commits: false,
     };
 }
@@ -248,7 +294,7 @@ fn decide_for_new_ensemble(replies: &VoterReplies, input: &VoteInput<'_>) -> Vot
     if is_new {
         return VoteDecision::ORDINARY_VOTE;
     }
-    VoteDecision { step: VoteStep::WaitForVoters, absent, blocked_by: None, may_lose_commits: false }
+    VoteDecision { absent, ..VoteDecision::WAIT }
 }
 
 /// Rows 4 to 9: decides for a member that has data itself, or has heard of some.
@@ -264,12 +310,12 @@ fn decide_from_reports(replies: &VoterReplies, input: &VoteInput<'_>) -> VoteDec
     mutate!(mutant!("absent_voter_ignored") => awaits_absent_voter = false);
     mutate!(mutant!("waits_for_each_voter") => awaits_absent_voter = !absent.is_empty() && !input.is_allowed());
     if awaits_absent_voter {
-        return VoteDecision { step: VoteStep::WaitForVoters, absent, blocked_by, may_lose_commits: false };
+        return VoteDecision { absent, blocked_by, ..VoteDecision::WAIT };
     }
 
     let step = step_for_present_voters(&reports, input, highest);
     let may_lose_commits = step != VoteStep::WaitForVoters && !has_each_commit;
-    VoteDecision { step, absent: Vec::new(), blocked_by, may_lose_commits }
+    VoteDecision { step, blocked_by, may_lose_commits, ..VoteDecision::WAIT }
 }
 
 /// Rows 4 and 6 to 9: the step of a member that waits for no absent voter.

@@ -2,7 +2,7 @@
 
 use crate::disk::{SimDisk, Times};
 use crate::prng::Prng;
-use crate::storage::{LOG_DIR, store_config};
+use crate::storage::{INITIALIZE, LOG_DIR, store_config};
 use crate::world::World;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -20,6 +20,8 @@ pub(super) enum Change {
     RestoreOver,
     /// `rm -r version-2`.
     Empty,
+    /// `zkServer-initialize.sh --force`, which also leaves the file `initialize`.
+    Initialize,
     /// `rm log.* snapshot.*`.
     RemoveHistory,
     RemoveLastLog,
@@ -118,6 +120,10 @@ impl Change {
         match self {
             Self::Nothing => {}
             Self::Empty => remove(&|_| true),
+            Self::Initialize => {
+                remove(&|_| true);
+                disk.place(INITIALIZE, b"");
+            }
             Self::Unmount => remove(&|path| path.starts_with(LOG_DIR)),
             Self::RemoveHistory => remove(&is_history),
             Self::RemoveLastLog => remove(&is_last_log),

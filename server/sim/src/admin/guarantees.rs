@@ -65,7 +65,8 @@ impl Timeline<'_> {
 
     /// Without a command of a person, each acknowledged write survives as long as one disk has it.
     pub(super) fn judge_first_leader(&self, outcome: &Outcome) -> Result<(), Violation> {
-        if outcome.leader.is_none() || UnobservableFault::in_plan(self.plan).is_some() {
+        let is_decided = self.plan.intent == Intent::Initialize;
+        if outcome.leader.is_none() || is_decided || UnobservableFault::in_plan(self.plan).is_some() {
             return Ok(());
         }
 
@@ -141,6 +142,9 @@ impl Timeline<'_> {
                     "HealthyMembersServe",
                     "a write is missing or a command was needed, although each volume has returned",
                 )
+            }
+            Intent::Initialize => {
+                require(!took_command, "HealthyMembersServe", "initialized members have waited")
             }
             Intent::Chaos | Intent::NewList => Ok(()),
         }

@@ -41,8 +41,8 @@ fn one_of<T: Copy>(prng: &mut Prng, choices: &[T]) -> T {
 pub(super) fn options(seed: u64) -> Options {
     let prng = &mut Prng::new(seed, "options");
     let intent = Intent::of(seed);
-    let changes_members = matches!(intent, Intent::Growth | Intent::NewList);
-    let voters = one_of(prng, &[1, 3, 3, 3, 3, 3, 3, 3, 4, 5]).max(if changes_members { 3 } else { 1 });
+    let needs_three = matches!(intent, Intent::Growth | Intent::NewList | Intent::Initialize);
+    let voters = one_of(prng, &[1, 3, 3, 3, 3, 3, 3, 3, 4, 5]).max(if needs_three { 3 } else { 1 });
     let is_dynamic =
         intent == Intent::NewList || (voters > 1 && intent != Intent::Growth && prng.chance(300));
     Options {
@@ -102,6 +102,8 @@ pub(super) enum Intent {
     Growth,
     /// A person writes a shorter list of members for the data of an ensemble that has had a `reconfig`.
     NewList,
+    /// A person initializes all members anew, but for one that is gone.
+    Initialize,
 }
 
 impl Intent {
@@ -111,7 +113,11 @@ impl Intent {
         let weighted =
             [(Restart, 2), (Restore, 4), (Accident, 4), (Chaos, 4), (Unmount, 3), (Growth, 1), (NewList, 1)];
         let all: Vec<Self> = weighted.into_iter().flat_map(|(intent, weight)| vec![intent; weight]).collect();
-        one_of(&mut Prng::new(seed, "intent"), &all)
+        let prng = &mut Prng::new(seed, "intent");
+        match one_of(prng, &all) {
+            Chaos if prng.chance(100) => Self::Initialize,
+            intent => intent,
+        }
     }
 }
 
@@ -150,16 +156,18 @@ pub(super) struct Plan {
 impl Plan {
     pub(super) fn draw(options: &Options, prng: &mut Prng) -> Self {
         let mut ids: Vec<i64> = options.machines().collect();
+        let intent = Intent::of(options.seed);
         let mut maybe_one = |chance| (ids.len() > 1 && prng.chance(chance)).then(|| one_of(prng, &ids));
-        let (laggard, gone) = (maybe_one(500), maybe_one(400));
+        let (laggard, gone) =
+            (maybe_one(500), maybe_one(if intent == Intent::Initialize { 1_000 } else { 400 }));
         ids.retain(|id| Some(*id) != gone);
         ids.sort_by_cached_key(|_| prng.below(1_000));
-        let intent = Intent::of(options.seed);
         let (chosen, restore, accident) =
             (one_of(prng, &ids), one_of(prng, &RESTORES), one_of(prng, &ACCIDENTS));
         let is_uniform = prng.chance(400);
         let mut change = |id| match intent {
-            Intent::Restore if Some(id) == gone => Change::Nothing,
+            Intent::Restore | Intent::Initialize if Some(id) == gone => Change::Nothing,
+            Intent::Initialize => Change::Initialize,
             Intent::Restore if id == chosen || is_uniform || prng.chance(300) => restore,
             Intent::Restore => Change::Empty,
             Intent::Accident if id == chosen => accident,

@@ -22,6 +22,9 @@
 //! and the match zxid of each voter; the zxid and the two sums of each snapshot; and a CRC-32 of all that, also in 64 bits. A
 //! time is in milliseconds since 1970. It is `i64::MIN` if unknown, as for an epoch whose beginning the member got only within
 //! a snapshot.
+//!
+//! A *trailer* follows: 1 if [`Lineage::has_other_voters`] and else 0, and a CRC-32 of the whole file up to there. A file without
+//! an intact trailer reads as 0.
 
 use zk_jute::epochs::{Fingerprint, HistoryPoint, Lineage};
 use zk_jute::{Reader, ServerId, Zxid};
@@ -31,18 +34,28 @@ use crate::disk::{Disk, DiskFile};
 use crate::error::StoreError;
 use crate::files;
 use crate::names::{LINEAGE, Layout, STAGED_LINEAGE};
+use crate::record::hard_state_files;
 use crate::store::Store;
 
 const UNKNOWN_TIME: i64 = i64::MIN;
 
-fn encode(Lineage { epochs, match_zxids, snapshots }: &Lineage) -> Vec<u8> {
+fn encode(lineage: &Lineage) -> Vec<u8> {
+    let flag = i64::from(lineage.has_other_voters);
+    with_checksum(&[&encode_tables(lineage)[..], &flag.to_be_bytes()].concat())
+}
+
+fn with_checksum(body: &[u8]) -> Vec<u8> {
+    [body, &u64::from(crc32fast::hash(body)).to_be_bytes()].concat()
+}
+
+fn encode_tables(Lineage { epochs, match_zxids, snapshots, .. }: &Lineage) -> Vec<u8> {
     let mut numbers = vec![epochs.rows().len() as i64, match_zxids.len() as i64, snapshots.len() as i64];
     numbers.extend(epochs.rows().iter().flat_map(|row| [row.zxid.0, row.began_ms.unwrap_or(UNKNOWN_TIME)]));
     numbers.extend(match_zxids.iter().flat_map(|(id, match_zxid)| [id.0, match_zxid.0]));
     numbers.extend(snapshots.iter().flat_map(|(zxid, tree)| [zxid.0, tree.digest, tree.rest.cast_signed()]));
 
     let body: Vec<u8> = numbers.into_iter().flat_map(i64::to_be_bytes).collect();
-    [&body[..], &u64::from(crc32fast::hash(&body)).to_be_bytes()].concat()
+    with_checksum(&body)
 }
 
 fn decode(bytes: &[u8]) -> Option<Lineage> {
@@ -66,8 +79,9 @@ fn decode(bytes: &[u8]) -> Option<Lineage> {
 
     // Encoding it again checks the counts and the checksum. The file is overwritten in place, so the end of a longer one may
     // follow.
-    let lineage = Lineage { epochs, match_zxids, snapshots };
-    bytes.starts_with(&encode(&lineage)).then_some(lineage)
+    let mut lineage = Lineage { epochs, match_zxids, snapshots, has_other_voters: true };
+    lineage.has_other_voters = bytes.starts_with(&encode(&lineage));
+    bytes.starts_with(&encode_tables(&lineage)).then_some(lineage)
 }
 
 /// Reads the lineage. It is empty if the file is missing or damaged.
@@ -86,6 +100,20 @@ impl<D: Disk> Store<D> {
         let path = self.layout.in_snap_dir(LINEAGE);
         let file = files::open_to_change(&self.disk, &path).or_else(|_| self.disk.create(&path));
         let _ = file.and_then(|mut file| file.write_at(0, &self.encode_lineage(lineage)));
+    }
+
+    /// Lets a copy of a member's files, such as a backup, serve on its own. Call it before the hard state is written again, after
+    /// which the files look like the server's own.
+    pub(crate) fn detach_copied_lineage(&self) {
+        if self.cfg.asks_voters {
+            return;
+        }
+
+        let lineage = read(&self.disk, &self.layout);
+        let is_copy = hard_state_files::read(&self.disk, &self.layout).is_none_or(|found| found.is_copied);
+        if lineage.has_other_voters && is_copy {
+            self.record_lineage(&Lineage { has_other_voters: false, ..lineage });
+        }
     }
 
     /// Call it before a snapshot gets its name. A start replays nothing from before that snapshot, so only this file has the
@@ -146,15 +174,24 @@ mod tests {
             epochs: rows.into_iter().collect(),
             match_zxids: [(ServerId(2), Zxid(4))].into(),
             snapshots,
+            has_other_voters: true,
         };
         let bytes = encode(&lineage);
         let numbers = [2, 1, 1, 0, i64::MIN, 0x1_0000_0005, 9, 2, 4, 3, 7, -1];
         assert_eq!(bytes[..96], numbers.map(i64::to_be_bytes).concat());
-        assert_eq!(decode(&[&bytes[..], b"the end of a longer one"].concat()), Some(lineage));
+        assert_eq!(decode(&[&bytes[..], b"the end of a longer one"].concat()), Some(lineage.clone()));
+
+        let tables_len = encode_tables(&lineage).len();
+        let without_trailer = Lineage { has_other_voters: false, ..lineage };
+        assert_eq!(decode(&bytes[..tables_len]).as_ref(), Some(&without_trailer));
         for bit in 0..8 * bytes.len() {
             let mut damaged = bytes.clone();
             damaged[bit / 8] ^= 1 << (bit % 8);
-            assert_eq!(decode(&damaged), None, "{bit}");
+            assert_eq!(
+                decode(&damaged).as_ref(),
+                (bit / 8 >= tables_len).then_some(&without_trailer),
+                "{bit}"
+            );
         }
     }
 }

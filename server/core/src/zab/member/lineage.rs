@@ -27,6 +27,8 @@ const SNAPSHOTS_MAX: usize = 3;
 pub(crate) struct LineageTracker {
     /// See [`Lineage::match_zxids`].
     match_zxids: BTreeMap<ServerId, Zxid>,
+    /// See [`Lineage::has_other_voters`].
+    has_other_voters: bool,
     snapshots: BTreeMap<Zxid, Fingerprint>,
     /// See [`Self::record_changed_snapshot`].
     wrong_before: Zxid,
@@ -39,6 +41,7 @@ pub(crate) struct LineageTracker {
 impl LineageTracker {
     pub(super) fn loaded(&mut self, lineage: &Lineage) {
         self.match_zxids = lineage.match_zxids.clone();
+        self.has_other_voters = lineage.has_other_voters;
         self.snapshots = lineage.snapshots.clone();
         self.written = Arc::new(lineage.clone());
         self.wrong_before = Zxid::ZERO;
@@ -73,7 +76,12 @@ impl LineageTracker {
         let mut installed = Self::default();
         installed.record_snapshot(tree_snapshot);
         let epochs = epochs.at(tree_snapshot.last_processed());
-        Arc::new(Lineage { epochs, match_zxids: self.match_zxids.clone(), snapshots: installed.snapshots })
+        Arc::new(Lineage { snapshots: installed.snapshots, ..self.lineage(epochs) })
+    }
+
+    fn lineage(&self, epochs: EpochTable) -> Lineage {
+        let (match_zxids, snapshots) = (self.match_zxids.clone(), self.snapshots.clone());
+        Lineage { epochs, match_zxids, snapshots, has_other_voters: self.has_other_voters }
     }
 
     /// Takes the match zxids that a leader names. A voter that it does not name keeps its earlier one, or gets zero. A member
@@ -82,10 +90,16 @@ impl LineageTracker {
         &mut self,
         match_zxids: impl IntoIterator<Item = (ServerId, Zxid)>,
         quorum: &QuorumVerifier,
+        me: ServerId,
     ) {
         self.match_zxids.extend(match_zxids);
         let known = |voter| self.match_zxids.get(&voter).copied().unwrap_or(Zxid::ZERO);
         self.match_zxids = quorum.voters().into_iter().map(|voter| (voter, known(voter))).collect();
+        self.has_other_voters = self.match_zxids.keys().any(|voter| *voter != me);
+    }
+
+    pub(crate) const fn has_other_voters(&self) -> bool {
+        self.has_other_voters
     }
 
     /// True if this member has last served with a voter that `quorum` lacks.
@@ -134,10 +148,10 @@ impl LineageTracker {
         now: Instant,
         tick_ms: u64,
     ) -> Option<Arc<Lineage>> {
-        let lineage =
-            Lineage { epochs, match_zxids: self.match_zxids.clone(), snapshots: self.snapshots.clone() };
+        let lineage = self.lineage(epochs);
         let is_urgent = last_epoch_began(&lineage) != last_epoch_began(&self.written)
-            || lineage.snapshots != self.written.snapshots;
+            || lineage.snapshots != self.written.snapshots
+            || lineage.has_other_voters != self.written.has_other_voters;
         let is_due = is_urgent || self.next_write <= now;
         if !is_due || lineage == *self.written {
             return None;

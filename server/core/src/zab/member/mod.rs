@@ -269,7 +269,7 @@ impl MemberState {
     }
 
     pub(crate) fn record_match_zxids(&mut self, match_zxids: impl IntoIterator<Item = (ServerId, Zxid)>) {
-        self.lineage_tracker.record_match_zxids(match_zxids, &self.quorum);
+        self.lineage_tracker.record_match_zxids(match_zxids, &self.quorum, self.config.my_id);
     }
 
     /// Forgets an expiry beyond the end of the log. A role calls it when it begins, because a truncation may have removed one.
