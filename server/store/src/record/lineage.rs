@@ -120,9 +120,8 @@ impl<D: Disk> Store<D> {
     /// earlier epochs then. Without them, a leader could not prove to a learner that it has that learner's writes.
     pub(crate) fn sync_lineage(&self) -> Result<(), StoreError> {
         let path = self.layout.in_snap_dir(LINEAGE);
-        let for_writing = false;
         // The file is missing before the first epoch, and may be on a full disk.
-        let Ok(mut file) = self.disk.open(&path, for_writing) else { return Ok(()) };
+        let Ok(mut file) = files::open_to_sync(&self.disk, &path) else { return Ok(()) };
         file.sync().map_err(StoreError::sync(&path))
     }
 
