@@ -73,7 +73,7 @@ pub fn decode_snapshot(bytes: &Bytes, zxid: Zxid) -> Result<DataTree, String> {
     }
 }
 
-/// The packet without the additions for comparisons, log repairs, chunks, parking and heartbeat links.
+/// The packet without the additions for comparisons, log repairs, leases, parking and heartbeat links.
 pub fn as_java(packet: &QuorumPacket) -> QuorumPacket {
     let ours = [
         "compares",
@@ -87,7 +87,6 @@ pub fn as_java(packet: &QuorumPacket) -> QuorumPacket {
         "proposed",
         "heartbeats",
         "owes-more",
-        "owes-commit",
     ];
     without(packet, |name| name.starts_with("tree-") || ours.contains(&name))
 }

@@ -384,11 +384,6 @@ impl Peer {
         let role = if self.member.is_observer() { Role::Observing } else { Role::Following };
         self.role_changed(parts.out, role, self.member.epochs().current);
         self.waiting.refuse_all(parts.out);
-        // A leader refuses a voter whose vote for itself has named a later epoch than the leader's, because that history would
-        // replace the ensemble's. After a resync has moved the history away, a leader of this build forgets that epoch at any
-        // vote without a zxid. An older one does so only if such a vote also names the sender as its candidate, which a
-        // recovering voter otherwise never does. So after a failed attempt to join, that voter sends one such vote here.
-        self.withdraw_newer_history(parts, outcome.vote);
         // The count makes an observer try another observer master each time.
         self.learn_attempts += 1;
 

@@ -177,7 +177,7 @@ impl Peer {
         let withdraws = self.running_action.as_ref().is_some_and(PendingAction::withdraws);
         let unreliable = withdraws || self.serves() != Some(true) || self.member.members().seen.is_some();
 
-        // Release 0.1.0 does not know the flag `Unreliable`. Only an answer without a zxid warns it.
+        // An answer without a zxid is unreliable too. Release 0.4.0 sends that form beside the flag.
         if unreliable && is_question(asked) {
             vote.zxid = Zxid::NONE;
         } else if !unreliable && vote.zxid == Zxid::NONE {
@@ -251,24 +251,6 @@ impl Peer {
         for to in self.member.quorum().voters().into_iter().filter(|sid| *sid != self.member.my_id()) {
             self.send_vote(parts, to, vote, state);
         }
-    }
-
-    /// Tells a leader that this member has quarantined a history of a newer epoch. A leader of an older build (up to commit
-    /// ab3fe5c in `CHANGELOG.md`) refuses such a member until it names itself without a zxid, which a recovering voter does in no
-    /// vote.
-    pub(super) fn withdraw_newer_history(&self, parts: &mut CtxParts<'_>, leaders_vote: Vote) {
-        let required_epoch =
-            self.member.data_state.recorded_requirement().map(|(epoch, _)| i64::from(epoch.get()));
-        // Any attempt to join that has failed under the present configuration counts as a refusal.
-        let was_refused = self.failed_attempts.among(&self.member.members().committed) > 0;
-        if !was_refused || required_epoch.is_none_or(|required| required <= leaders_vote.peer_epoch) {
-            return;
-        }
-
-        // The first round is no news to a leader that counts its supporters.
-        let (leader, round, state) = (self.member.my_id(), Round::NONE.next(), PeerState::Looking);
-        let withdrawal = Vote { leader, zxid: Zxid::NONE, peer_epoch: 0, round, state, version: 2 };
-        self.send_vote(parts, leaders_vote.leader, withdrawal, state);
     }
 
     /// Asks a voter for its state; see [`crate::recovery::voter_replies`].

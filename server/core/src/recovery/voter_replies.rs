@@ -252,7 +252,7 @@ impl VoterReplies {
             leader: notification.leader,
             epoch: notification.peer_epoch,
             zxid: notification.zxid,
-            // Release 0.1.0 does not know the flag, so an unreliable answer to a question also has no zxid.
+            // A vote without a zxid shows no data to rely on.
             is_reliable: notification.zxid != Zxid::NONE && !VoteFlag::Unreliable.is_in(notification),
             is_empty: VoteFlag::Empty.is_in(notification),
             is_leaving: VoteFlag::Leaving.is_in(notification),

@@ -45,8 +45,7 @@ pub(super) const EXTENSIONS: NumberAddition<Extensions> = NumberAddition::named(
 /// closes the session's older connections, so a parked one cannot repeat a write after its client has moved on.
 pub(super) const LOGS_RESUMPTIONS: FlagAddition = FlagAddition("resumptions");
 /// DIFF, TRUNC and SNAP: the leader's tree has at some time not fit a digest in its log. Without [`CONTRADICTS_LOG`], the tree
-/// counts and those digests are wrong, so a learner ignores a mismatch in this synchronization. The first build of 0.2.0 (commit
-/// 4cacb51) also says so in a PING.
+/// counts and those digests are wrong, so a learner ignores a mismatch in this synchronization.
 pub(super) const DIVERGED: FlagAddition = FlagAddition("diverged");
 /// FOLLOWERINFO, DIFF, TRUNC and SNAP: the sender compares trees. The NEWLEADER of such a leader has a [`TreeReport`].
 pub(super) const COMPARES: FlagAddition = FlagAddition("compares");
@@ -58,9 +57,8 @@ pub(super) const CONTRADICTS_LOG: FlagAddition = FlagAddition("tree-doubt");
 pub(super) const OUTVOTED: FlagAddition = FlagAddition("outvoted");
 /// NEWLEADER, and each PING of a leader with a [`TreeReport`]: its tree is proven, so a copy of it is an independent replica.
 pub(super) const PROVEN: FlagAddition = FlagAddition("tree-proven");
-/// FOLLOWERINFO: if the learner becomes the leader, it can complete the close of a large session, whose ephemeral nodes are
-/// deleted in several transactions (*chunks*).
-pub(super) const KNOWS_CHUNKS: FlagAddition = FlagAddition("pieces");
+/// FOLLOWERINFO: the learner takes leases, so it leaves by itself if its link is silent or its disk hangs.
+pub(super) const TAKES_LEASES: FlagAddition = FlagAddition("pieces");
 /// FOLLOWERINFO: the learner takes a DIFF that is larger than its memory. DIFF: this one may be.
 pub(super) const LONG_DIFF: FlagAddition = FlagAddition("long-diff");
 /// FOLLOWERINFO: the learner has parked connections, which a snapshot would close.
@@ -68,8 +66,6 @@ pub(super) const PARKS: FlagAddition = FlagAddition("holds");
 /// ACKEPOCH: the learner has lost its data, and may have acknowledged more than the leader has. It counts in the quorum that
 /// accepts the new epoch, but not as evidence that the leader has each commit.
 pub(super) const REQUIRES_MORE: FlagAddition = FlagAddition("owes-more");
-/// ACKEPOCH: the learner has lost a history in which this transaction was committed. SNAP says if the leader lacks it.
-pub(super) const REQUIRED_COMMIT: NumberAddition<Zxid> = NumberAddition::named("owes-commit");
 /// SNAP of an established leader: the end of its log, which no commit exceeds. For a learner that has lost its data, it bounds
 /// what that learner can have acknowledged.
 pub(super) const LOG_END: NumberAddition<Zxid> = NumberAddition::named("log-end");
@@ -196,8 +192,7 @@ pub(super) fn read_match_zxids(packet: &QuorumPacket) -> impl Iterator<Item = (S
     MATCH_ZXID_OF.all(packet).map(|voter| ServerId(voter.cast_signed())).zip(MATCH_ZXID.all(packet))
 }
 
-/// An addition that is set if it is 1. This server leaves an unset one out, because earlier releases read some of them by their
-/// presence. It may still receive a 0, from the first build of 0.2.0.
+/// An addition that is set if it is 1. An unset one is left out.
 #[derive(Debug)]
 pub(super) struct FlagAddition(&'static str);
 
@@ -341,10 +336,10 @@ mod tests {
                 "tree-zxid=7 tree-digest=18446744073709551615 tree-rest=3 tree-doubt=1 tree-trusted=1 tree-copy=1",
             ),
             (
-                HEARTBEATS.add(PROPOSED.add(KNOWS_CHUNKS.add_if(PARKS.add_if(PING, true), true), Zxid(5)), 6),
+                HEARTBEATS.add(PROPOSED.add(TAKES_LEASES.add_if(PARKS.add_if(PING, true), true), Zxid(5)), 6),
                 "holds=1 pieces=1 proposed=5 heartbeats=6",
             ),
-            (REQUIRED_COMMIT.add(REQUIRES_MORE.add_if(PING, true), Zxid(9)), "owes-more=1 owes-commit=9"),
+            (REQUIRES_MORE.add_if(PING, true), "owes-more=1"),
             (
                 EXPIRED.add(LEASE_AFTER.add(ON_HEARTBEAT_LINK.add_if(PING, true), Zxid(7)), 8),
                 "beside=1 lease-after=7 expired=8",
@@ -360,6 +355,5 @@ mod tests {
             (CONFIRMED.read(&packets[2].0), TreeReport::read(&packets[6].0)),
             (Some(at), Some(REPORT))
         );
-        assert!(!SLOW.is_set(&NumberAddition::<u64>::named("slow").add(PING, 0)), "release 4cacb51 sends 0");
     }
 }

@@ -34,7 +34,7 @@ pub(super) struct Heartbeat {
 }
 
 impl Heartbeat {
-    /// `None` for a PING of a Java server or of an earlier release.
+    /// `None` for a PING of a Java server.
     pub(super) fn read(ping: &QuorumPacket) -> Option<Self> {
         Some(Self {
             round: ROUND.read(ping)?,
@@ -75,7 +75,7 @@ pub fn repeated_ping(sent: &QuorumPacket) -> Option<QuorumPacket> {
         return None;
     }
 
-    // Nothing is repeated on the link of a learner without leases, because each of its answers may count for a new round. With
+    // Nothing is repeated on the link of a learner without leases, which is a Java server and expects no such PING. With
     // leases, the leader's PINGs have `CONFIRMED`, and the learner's have `CLOCK`.
     let has_leases = CONFIRMED.read(sent).is_some() || CLOCK.read(sent).is_some();
     if !has_leases {
@@ -90,7 +90,8 @@ pub fn repeated_ping(sent: &QuorumPacket) -> Option<QuorumPacket> {
 /// The PINGs of one link of a learner.
 #[derive(Debug, Default)]
 pub(super) struct PingAnswers {
-    sent: Option<SentRounds>,
+    /// The last round that the link has carried.
+    sent: Option<usize>,
     /// The last round that the learner has answered.
     round: usize,
     /// `None` if its last answer had no time.
@@ -99,13 +100,6 @@ pub(super) struct PingAnswers {
     granted: Instant,
     /// True if its last answer has said that its disk is slow.
     pub slow: bool,
-}
-
-/// The first and the last round that a link has carried.
-#[derive(Clone, Copy, Debug)]
-struct SentRounds {
-    first: usize,
-    last: usize,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -126,7 +120,7 @@ impl PingAnswers {
         self.last_answer.is_some_and(|answer| answer.sent > clock)
     }
 
-    /// True if the learner has leases, and so is of this release.
+    /// True if the learner has leases, which a Java server has not.
     pub(super) const fn has_leases(&self) -> bool {
         self.last_answer.is_some()
     }
@@ -134,9 +128,7 @@ impl PingAnswers {
     /// Completes a PING for this learner. `confirmed` is the start of this member's leases. With `None`, the PING grants no
     /// lease: the caller passes that, for example, while the learner has not been sent the last expiry of a session.
     pub(super) fn sending(&mut self, ping: QuorumPacket, confirmed: Option<Instant>) -> QuorumPacket {
-        let round = ROUND.read(&ping).unwrap_or_default();
-        let first = self.sent.map_or(round, |sent| sent.first);
-        self.sent = Some(SentRounds { first, last: round });
+        self.sent = Some(ROUND.read(&ping).unwrap_or_default());
 
         let Some(start) = confirmed.and_then(|confirmed| self.lease_start(confirmed)) else { return ping };
         self.granted = start;
@@ -147,10 +139,9 @@ impl PingAnswers {
     pub(super) fn heard(&mut self, ping: &QuorumPacket, real_now: Instant) {
         let Some(sent) = self.sent else { return };
 
-        // An earlier release names no round. It answers each PING at most once, so counting gives a lower bound.
-        let round = ROUND.read(ping).unwrap_or_else(|| sent.first.max(self.round + 1));
-        // No round counts before it is sent.
-        self.round = self.round.max(round.min(sent.last));
+        // A Java learner names the round too, because it returns the additions of a PING. No round counts before it is sent.
+        let round = ROUND.read(ping).unwrap_or_default();
+        self.round = self.round.max(round.min(sent));
 
         self.slow = SLOW.is_set(ping);
         self.last_answer = CLOCK.read(ping).map(|clock| AnswerTime { sent: clock, received: real_now });
@@ -186,13 +177,13 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_without_a_round_counts_for_the_oldest_open_one() {
+    fn an_answer_counts_for_the_round_that_it_names() {
         let mut answers = PingAnswers::default();
         answers.heard(&PING, at(0));
         assert_eq!(answers.round(), 0, "it was not asked");
         let pings: Vec<_> = (7..=9).map(|round| answers.sending(of_round(PING, round, None), None)).collect();
         answers.heard(&PING, at(0));
-        assert_eq!((answers.round(), answers.has_leases()), (7, false));
+        assert_eq!((answers.round(), answers.has_leases()), (0, false));
         answers.heard(&pings[1], at(0));
         assert_eq!((answers.round(), answers.has_leases()), (8, false), "a Java learner");
         answers.heard(&of_round(PING, 100, None), at(0));

@@ -19,7 +19,6 @@
 
 use std::sync::Arc;
 
-use zk_jute::epochs::EpochTable;
 use zk_jute::quorum::{LearnerInfo, PacketType, QuorumPacket};
 use zk_jute::txn::LoggedTxn;
 use zk_jute::{Epoch, Reader, ServerId, SessionId, Zxid};
@@ -97,8 +96,8 @@ pub(crate) struct LearnerHandler {
     /// non-voting follower).
     pub follower: bool,
     pub accepted_epoch: Epoch,
-    /// If it becomes the leader, it can complete the close of a large session, which takes several transactions (*chunks*).
-    pub(super) knows_chunks: bool,
+    /// It takes leases. Its answers show that too, but only from the first PING on.
+    pub(super) takes_leases: bool,
     /// The learner keeps the connections of its clients open during an election, and a SNAP would close them.
     pub(super) parks_connections: bool,
     /// The learner checks each digest of a DIFF before it logs the transaction.
@@ -108,8 +107,6 @@ pub(crate) struct LearnerHandler {
     pub agreement: EpochAgreement,
     /// Where its log ends. Each part of a long DIFF moves this.
     pub last_logged: Zxid,
-    /// The last commit of the history that a recovering voter has lost.
-    pub required_commit: Option<Zxid>,
 
     // Its synchronization.
     pub long_diff: LongDiff,
@@ -166,7 +163,6 @@ impl LearnerHandler {
             accepted_epoch: Epoch::ZERO,
             agreement: EpochAgreement::Nothing,
             last_logged: Zxid::NONE,
-            required_commit: None,
             long_diff: LongDiff::Refused,
             last_queued: Zxid::ZERO,
             acked: Zxid::ZERO,
@@ -174,7 +170,7 @@ impl LearnerHandler {
             unread_at: now,
             answers: PingAnswers::default(),
             heartbeat_link: None,
-            knows_chunks: false,
+            takes_leases: false,
             parks_connections: false,
             compares: false,
             leaders_tree: None,
@@ -410,23 +406,13 @@ impl LearnerHandler {
         let zxid = tree.last_processed();
 
         let snap = first_packet(ctx, PacketType::Snap, zxid, self.leaders_tree);
-        let snap = self.describe_history(snap, ctx.member.journal.epochs());
+        // The table of epochs tells the learner whether it loses transactions.
+        let snap = add_epochs(snap, ctx.member.journal.epochs());
         // The log of an established leader has each commit. So its end tells a voter that gives up its data for this snapshot how
         // much it can have acknowledged.
         self.send(LOG_END.add_some(snap, log_end), ctx.out);
         ctx.out.emit(Effect::SendSnapshot { link: self.link, tree_snapshot: Box::new(tree) });
         zxid
-    }
-
-    /// Adds the table of epochs to SNAP, so that the learner can tell whether it loses transactions.
-    fn describe_history(&self, snap: QuorumPacket, epochs: &EpochTable) -> QuorumPacket {
-        // For an earlier release, the data of SNAP says where this history leaves the learner's. Java learners do not read it.
-        // A recovering voter has no log, so the last commit that it had stands for its end.
-        let learners_end = self.required_commit.unwrap_or(self.last_logged).max(Zxid::ZERO);
-        let last_in_common = epochs.lacks_after(epochs.point(learners_end));
-        let data = last_in_common.map(|zxid| zxid.0.to_be_bytes().to_vec().into());
-
-        QuorumPacket { data, ..add_epochs(snap, epochs) }
     }
 
     /// Sends a part of a long DIFF, and returns the bytes of all parts so far. [`Self::synchronize`] sends the last one.
@@ -577,8 +563,8 @@ impl LearnerHandler {
     /// Restarts its time for acknowledgements whose delay is not its fault.
     pub(crate) fn excuse_delays(&mut self, committed: Zxid, now: Instant) {
         // Only a follower with leases gets this grace period, because it leaves by itself if its link is silent or its disk
-        // hangs. Each release that sends `KNOWS_CHUNKS` has leases, so that flag shows them before the first PING.
-        let has_leases = self.answers.has_leases() || self.knows_chunks;
+        // hangs.
+        let has_leases = self.answers.has_leases() || self.takes_leases;
         if !has_leases {
             return;
         }

@@ -21,7 +21,7 @@ use crate::plausible;
 use crate::recovery::tree_comparison::TreeReport;
 use crate::session::{decode_ping, decode_revalidate};
 use crate::zab::additions::{
-    COMPARES, FITS_UNTIL, KNOWS_CHUNKS, LONG_DIFF, PARKS, REQUIRED_COMMIT, REQUIRES_MORE, WANTS_TO_LEAD,
+    COMPARES, FITS_UNTIL, LONG_DIFF, PARKS, REQUIRES_MORE, TAKES_LEASES, WANTS_TO_LEAD,
 };
 use crate::zab::handler_links::take_heartbeat;
 use crate::zab::learner_handler::{EpochAgreement, HandlerState, LearnerHandler, LongDiff};
@@ -152,7 +152,7 @@ impl Leader {
             handler.follower = is_follower;
             handler.compares = COMPARES.is_set(packet);
             handler.long_diff = if LONG_DIFF.is_set(packet) { LongDiff::Possible } else { LongDiff::Refused };
-            handler.knows_chunks = KNOWS_CHUNKS.is_set(packet);
+            handler.takes_leases = TAKES_LEASES.is_set(packet);
             handler.parks_connections = PARKS.is_set(packet);
             handler.accepted_epoch = accepted;
             handler.state = HandlerState::Introduced;
@@ -225,8 +225,6 @@ impl Leader {
 
         let Some(handler) = self.handlers.get_mut(&link) else { return Ok(()) };
         handler.last_logged = last_logged;
-        // Only a voter that has lost its data sends this: the last commit that it had.
-        handler.required_commit = REQUIRED_COMMIT.read(packet);
         handler.state = HandlerState::Agreed;
 
         match self.phase {

@@ -148,14 +148,6 @@ impl LearnerComparison {
         self.leader_compares
     }
 
-    /// Ends the trial if `packet` says that the leader's digests are wrong. A leader of the first build of 0.2.0 (commit 4cacb51)
-    /// may find its own mismatch only after the synchronization.
-    pub(super) fn heard(&mut self, packet: &QuorumPacket) {
-        if !self.leader_compares && DIVERGED.is_set(packet) {
-            self.trial = None;
-        }
-    }
-
     /// Tries `txn` before it is logged. Ends the role if its digest does not fit and that mismatch counts, or if the trial grows
     /// too large under a `Suspect` leader.
     pub(super) fn check(&mut self, ctx: &mut Ctx<'_>, txn: &LoggedTxn) -> RoleResult {

@@ -45,9 +45,7 @@ use zk_jute::{Epoch, ServerId, SessionId, Writer, Zxid};
 
 use self::comparison::LearnerComparison;
 use self::heartbeat_link::HeartbeatConnection;
-use super::additions::{
-    COMPARES, KNOWS_CHUNKS, LOGS_RESUMPTIONS, LONG_DIFF, PARKS, REQUIRED_COMMIT, REQUIRES_MORE,
-};
+use super::additions::{COMPARES, LOGS_RESUMPTIONS, LONG_DIFF, PARKS, REQUIRES_MORE, TAKES_LEASES};
 use super::heartbeat::Heartbeat;
 use super::io_stream::IoKind;
 use super::learner_handler::LearnerHandler;
@@ -370,8 +368,7 @@ impl Learner {
         // The learner says how large a tree it can hold, and whether it has the ClickHouse Keeper extensions.
         packet = ctx.member.memory.reporting(packet);
         packet = ctx.member.offering_extensions(packet);
-        // As a leader, it could complete the close of a large session, which takes several transactions.
-        packet = KNOWS_CHUNKS.add_if(packet, true);
+        packet = TAKES_LEASES.add_if(packet, true);
         // It takes a DIFF that is larger than its memory.
         packet = LONG_DIFF.add_if(packet, true);
         // It prefers a DIFF, because a snapshot would close its parked connections.
@@ -383,7 +380,6 @@ impl Learner {
     }
 
     fn packet(&mut self, ctx: &mut Ctx<'_>, packet: QuorumPacket) -> RoleResult {
-        self.comparison.heard(&packet);
         match self.stage {
             LearnerStage::AwaitingLeaderInfo => self.leader_info(ctx, &packet),
             LearnerStage::AwaitingSync => self.begin_sync(ctx, &packet),
@@ -469,21 +465,14 @@ impl Learner {
             current_epoch = current_epoch.min(leaders_epoch.max(0));
         }
 
-        // A Java leader or an earlier release does not know `REQUIRES_MORE`, and leaves the zxid -1 out of its quorum. With an
+        // A Java leader does not know `REQUIRES_MORE`, and leaves the zxid -1 out of its quorum. With an
         // even number of voters it may count this one in full, because the rest of its quorum has each commit.
         if requires_more && !self.observer && ctx.member.quorum().is_even() {
             last_zxid = SNAPSHOT_WANTED;
         }
 
         let data = Bytes::copy_from_slice(&current_epoch.to_be_bytes());
-        let mut ack = REQUIRES_MORE.add_if(with_data(PacketType::AckEpoch, last_zxid, data), requires_more);
-        // With the last commit of the quarantined files, the leader's SNAP can say whether its history lacks that commit.
-        if let Some(quarantined) = ctx.member.data_state.quarantined()
-            && quarantined.committed.zxid > Zxid::ZERO
-        {
-            ack = REQUIRED_COMMIT.add(ack, quarantined.committed.zxid);
-        }
-
+        let ack = REQUIRES_MORE.add_if(with_data(PacketType::AckEpoch, last_zxid, data), requires_more);
         self.send(ctx, ack);
         self.stage = LearnerStage::AwaitingSync;
     }

@@ -110,11 +110,8 @@ impl Learner {
             return Err(RoleEnd::because(format!("the observer master is behind, at {}", snap.zxid)));
         }
 
-        // `lacks_after` is the last zxid that both histories share, if this member has more after it. The data of SNAP has the
-        // leader's own answer. An earlier release sends only that, and no table of epochs.
-        let leaders_answer = snap.data.clone().and_then(|data| Reader::new(data).i64().ok()).map(Zxid);
-        self.lacks_after =
-            own_points.filter_map(|point| self.leaders_epochs.lacks_after(point)).chain(leaders_answer).min();
+        // `lacks_after` is the last zxid that both histories share, if this member has more after it.
+        self.lacks_after = own_points.filter_map(|point| self.leaders_epochs.lacks_after(point)).min();
 
         self.record_leaders_log_end(ctx, snap)?;
         self.stage = LearnerStage::AwaitingSnapshot(snap.zxid);
