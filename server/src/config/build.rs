@@ -1,6 +1,11 @@
-//! Builds [`Config`] from the properties: every range and every default, in the groups of the administrator's guide.
+//! Builds [`Config`] from the properties of all sources, and decides the id of this server and the members
+//! with which it starts.
+//!
+//! A wrong value does not end the reading, unless `dataDir` is missing: each `read_*` function records the
+//! error in [`Settings`] and goes on, so that a user sees the other errors too. [`load`] never returns a
+//! configuration with an error.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use zk_core::config::{
@@ -9,7 +14,7 @@ use zk_core::config::{
 };
 use zk_core::intake::IntakeLimits;
 use zk_jute::ServerId;
-use zk_store::Compression;
+use zk_store::{Compression, FileDisk, MemberFiles};
 
 use super::client_ports::{OwnLine, check_client_ports, read_plain_address, read_secure_address};
 use super::ensemble::{
@@ -51,8 +56,8 @@ pub fn knows_old_ttls(sources: &Sources) -> Result<bool, Vec<Diagnostic>> {
     if settings.errors.is_empty() { Ok(old_ttls) } else { Err(settings.errors) }
 }
 
-/// Properties that only clients use: the principal that a client expects of its server, and the version of its library.
-/// The flags of a JVM may contain them on a server too.
+/// Properties that only clients use: the principal that a client expects of its server, and the version of
+/// its library. The flags of a JVM may contain them on a server too.
 fn is_for_clients(key: &str) -> bool {
     matches!(key, "zookeeper.server.principal" | "zookeeper.server.realm" | "zookeeper.version")
 }
@@ -73,7 +78,8 @@ pub fn load(sources: &Sources) -> Result<LoadedConfig, Vec<Diagnostic>> {
 pub(super) fn load_text(sources: &Sources, text: &str) -> Result<LoadedConfig, Vec<Diagnostic>> {
     let mut all = properties_with(sources, text);
     let overlay = follow::split_off(&mut all);
-    let checked = |all: Vec<Property>| {
+
+    let build_checked = |all: Vec<Property>| {
         let mut settings = settings_of(sources, all);
         match build(&mut settings, sources, text.to_owned()) {
             Some(config) if settings.errors.is_empty() => {
@@ -82,30 +88,35 @@ pub(super) fn load_text(sources: &Sources, text: &str) -> Result<LoadedConfig, V
             _ => Err(settings.errors),
         }
     };
-    let mut loaded = checked(all.clone())?;
+
+    // The member's own configuration decides whether the `follow.*` settings apply. If they do, it is built
+    // again.
+    let mut loaded = build_checked(all.clone())?;
     if let Some(following) = follow::apply(&loaded.config, &mut all, overlay)? {
         // The record of the member's own list is needed after the promotion.
         let written_list = loaded.config.storage.written_list;
-        loaded = checked(all)?;
+        loaded = build_checked(all)?;
         loaded.config.storage.written_list = written_list;
         loaded.config.following = Some(following);
     }
     Ok(loaded)
 }
 
-/// As [`load`], for a command that only connects to a client port. Its user may lack the flags of the server, or the right
-/// to read `myid` and secrets.
+/// As [`load`], for a command that only connects to a client port. Its user may lack the flags of the server,
+/// or the right to read `myid` and secrets.
 ///
 /// # Errors
 /// All errors, if they leave no client port.
 pub fn load_for_client_port(sources: &Sources) -> Result<Config, Vec<Diagnostic>> {
-    let (mut settings, initial_text) = collect(sources)?;
+    let (mut settings, initial_text) = settings_without_follow(sources)?;
     let Some(mut config) = build(&mut settings, sources, initial_text) else { return Err(settings.errors) };
+
     if config.ensemble.is_some() && config.storage.my_id.is_none() {
         // Without the id, the address of a server line may be that of another member.
         config.client.address = read_plain_address(&mut settings, None);
         config.protection.secure_client_port = read_secure_address(&mut settings, None);
     }
+
     let has_port = config.client.address.is_some() || config.protection.secure_client_port.is_some();
     if has_port || settings.errors.is_empty() { Ok(config) } else { Err(settings.errors) }
 }
@@ -115,11 +126,11 @@ pub fn load_for_client_port(sources: &Sources) -> Result<Config, Vec<Diagnostic>
 /// # Errors
 /// The file cannot be read.
 pub fn written_value(sources: &Sources, key: &str) -> Result<Option<String>, Vec<Diagnostic>> {
-    Ok(collect(sources)?.0.text(key))
+    Ok(settings_without_follow(sources)?.0.text(key))
 }
 
 /// The settings without `follow.*`, and the text of the file.
-fn collect(sources: &Sources) -> Result<(Settings, String), Vec<Diagnostic>> {
+fn settings_without_follow(sources: &Sources) -> Result<(Settings, String), Vec<Diagnostic>> {
     let initial_text = text_of(sources)?;
     let mut all = properties_with(sources, &initial_text);
     follow::split_off(&mut all);
@@ -147,6 +158,7 @@ pub(super) fn settings_of(sources: &Sources, all: Vec<Property>) -> Settings {
     let file = PropertyOrigin::whole(&file_name(sources));
     let lines: Vec<Property> =
         all.iter().filter(|property| property.origin.source == file.source).cloned().collect();
+
     let mut settings = Settings::new(file, all);
     sources.warn_of_differences(&lines, &mut settings);
     settings.java_properties = sources.java_properties();
@@ -155,70 +167,107 @@ pub(super) fn settings_of(sources: &Sources, all: Vec<Property>) -> Settings {
     settings
 }
 
-/// `None` only together with an error in `settings`.
+/// `None` only together with an error in `settings`. Errors and warnings are recorded in the order of the
+/// calls here.
 fn build(settings: &mut Settings, sources: &Sources, initial_text: String) -> Option<Config> {
     let tick_ms = settings.number("tickTime").unsigned_abs();
     let mut storage = read_storage(settings)?;
-    let written = read_members(settings).map(|written| Home::moved(written, sources.namespace.as_deref()));
-    let mut members = written.clone().map(Configurations::only);
-    let files = sources.file.as_ref().filter(|_| settings.flag("reconfigEnabled"));
-    let files = files.map(|file| members::files(file, &storage.data_dir));
-    let wait = read_on_unusable(settings) == OnUnusable::Wait;
-    let given = sources.my_id.filter(|given| wait && belongs_to_another_server(&storage.data_dir, *given));
-    // The files of another member may belong to another ensemble, so this member ignores them.
-    let own_files =
-        files.clone().and_then(|all| if given.is_some() { all.without_data_dir() } else { Some(all) });
-    // Each release of the operator gives its pods both settings.
-    let is_generated = wait && settings.raw("dynamicConfigFile").is_some();
-    let choice = own_files.map(|files| written_list::choose(settings, &files, &mut members, is_generated));
-    let choice = choice.unwrap_or_default();
+
+    let members_in_file =
+        read_members(settings).map(|members| Home::moved(members, sources.namespace.as_deref()));
+    let member_files = read_member_files(settings, sources, &storage.data_dir);
+
+    // With `data.unusable=wait`, the data of another server must not prevent the start. That data may be of
+    // another ensemble, so this member ignores the `myid` and the lists of members in it.
+    let waits_if_unusable = read_on_unusable(settings) == OnUnusable::Wait;
+    let has_foreign_data =
+        waits_if_unusable && sources.my_id.is_some_and(|id| belongs_to_another_server(&storage.data_dir, id));
+    let own_files = if has_foreign_data {
+        member_files.as_ref().and_then(|files| files.without_data_dir())
+    } else {
+        member_files.clone()
+    };
+
+    // The lists that a reconfiguration has stored may replace the members in the file. The operator gives
+    // each pod both of these settings, which shows that no person has written the file.
+    let is_from_operator = waits_if_unusable && settings.raw("dynamicConfigFile").is_some();
+    let mut members = members_in_file.clone().map(Configurations::only);
+    let choice = own_files
+        .map(|files| written_list::choose(settings, &files, &mut members, is_from_operator))
+        .unwrap_or_default();
     storage.written_list = choice.written;
     let committed = members.as_ref().map(|members| &*members.committed);
-    let home = written.as_ref().and_then(Home::of);
     let standalone_enabled = settings.flag("standaloneEnabled");
     let distributed = is_distributed(settings, committed, standalone_enabled);
-    let named = given.or_else(|| read_my_id(settings, &storage.data_dir, sources.my_id, distributed));
-    let my_id = named.unwrap_or(ServerId(1));
-    let adopted = committed.and_then(|members| home.as_ref()?.adopt(members, my_id));
-    let own_line = adopted.as_ref().or(committed).and_then(|members| members.line(my_id).cloned());
-    let initial_line = written.as_ref().and_then(|members| members.line(my_id).cloned());
+
+    // Only a standalone server may lack an id. It then uses 1, as upstream does in its session ids.
+    let configured_id = if has_foreign_data {
+        sources.my_id
+    } else {
+        read_my_id(settings, &storage.data_dir, sources.my_id, distributed)
+    };
+    let my_id = configured_id.unwrap_or(ServerId(1));
+
+    // A copied volume lists the pods of the original ensemble, which this member must not dial.
+    let home = members_in_file.as_ref().and_then(Home::of);
+    let copy_with_own_hosts = committed.and_then(|members| home.as_ref()?.adopt(members, my_id));
+
+    // A member that no reconfiguration has added yet has its line only in the file.
+    let committed_line =
+        copy_with_own_hosts.as_ref().or(committed).and_then(|members| members.line(my_id).cloned());
+    let line_in_file = members_in_file.as_ref().and_then(|members| members.line(my_id).cloned());
     if distributed
-        && named.is_some()
+        && configured_id.is_some()
         && let Some(members) = committed
     {
-        check_membership(settings, members, my_id, initial_line.is_some());
+        check_membership(settings, members, my_id, line_in_file.is_some());
     }
-    let own_line = own_line.or(initial_line);
-    let own = own_line.as_ref().map(|line| OwnLine { line, is_reconfigured: written.as_ref() != committed });
+    let own_line = committed_line.or(line_in_file);
+
+    let is_reconfigured = members_in_file.as_ref() != committed;
+    let own = own_line.as_ref().map(|line| OwnLine { line, is_reconfigured });
     let client = read_client(settings, own);
     let secure_address = read_secure_address(settings, own);
-    (storage.my_id, storage.member_files) = (named, files.filter(|_| distributed));
+
+    storage.my_id = configured_id;
     storage.members_version = committed.map_or(0, |members| members.version);
     storage.ports_from_line = own_line.as_ref().map(ClientPorts::in_line).unwrap_or_default();
-    let members = members.filter(|_| distributed);
-    let (init_limit, sync_limit) = read_limits(settings, distributed);
+
+    // A standalone server may have a server line too, but it belongs to no ensemble.
+    let (members, own_line, member_files) =
+        if distributed { (members, own_line, member_files) } else { (None, None, None) };
+    storage.member_files = member_files;
+    let ensemble = members
+        .as_ref()
+        .map(|members| copy_with_own_hosts.unwrap_or_else(|| Membership::clone(&members.committed)));
+
+    let (init_limit, sync_limit) = read_init_and_sync_limits(settings, distributed);
     let net = read_net(settings, tick_ms, init_limit);
+
     let tls = settings.tls_sides(secure_address.is_some());
     let protection = read_protection(settings, secure_address, distributed);
     settings.warn_of_unused_tls_keys(tls, protection.client_after_reconfig.is_some());
     sources.warn_of_tls_flags(settings, tls);
     check_client_ports(settings, client.address.as_ref(), protection.secure_client_port.as_ref());
-    let ensemble =
-        members.as_ref().map(|members| adopted.unwrap_or_else(|| Membership::clone(&members.committed)));
+
     let memory = read_memory(settings);
     let mut rules = read_rules(settings, &client, tls);
     rules.x509 |= protection.client_after_reconfig.is_some();
     let peer = read_peer(settings, tick_ms, (init_limit, sync_limit), members, my_id, rules, memory);
     super::rules::check_confinement(settings, &peer.rules, sources.namespace.is_some());
     check_id(settings, my_id, &peer.rules);
+
     storage.asks_voters = ensemble.as_ref().is_some_and(|all| all.voters().any(|id| id != my_id));
     storage.heals = storage.asks_voters && peer.on_unusable != OnUnusable::Exit;
+
+    // There is only one algorithm, so the value is only checked.
     settings.choice("electionAlg", &[("3", 3)]);
+
     Some(Config {
         file: sources.file.clone(),
         my_id,
         ensemble,
-        own_line: own_line.filter(|_| distributed),
+        own_line,
         home,
         ensemble_ids: read_ensemble_ids(settings),
         following: None,
@@ -238,6 +287,20 @@ fn build(settings: &mut Settings, sources: &Sources, initial_text: String) -> Op
     })
 }
 
+/// Where a reconfiguration stores the members. `None` without a configuration file, or without
+/// `reconfigEnabled`.
+fn read_member_files(
+    settings: &mut Settings,
+    sources: &Sources,
+    data_dir: &Path,
+) -> Option<MemberFiles<FileDisk>> {
+    let file = sources.file.as_ref()?;
+    if !settings.flag("reconfigEnabled") {
+        return None;
+    }
+    Some(members::files(file, data_dir))
+}
+
 fn read_storage(settings: &mut Settings) -> Option<StorageConfig> {
     let Some(data_dir) = settings.text("dataDir").map(PathBuf::from) else {
         settings.missing("dataDir", "a directory for snapshots and myid");
@@ -252,10 +315,13 @@ fn read_storage(settings: &mut Settings) -> Option<StorageConfig> {
         let text = "forceSync=no: acknowledged writes can be lost in a crash of the machine".to_owned();
         settings.warn(settings.place("forceSync"), text);
     }
+
     let max_buffer = read_max_buffer(settings);
-    let extra = settings.number_if_set("jute.maxbuffer.extrasize").map_or(max_buffer.max(1024), size_of);
+    let extra_bytes =
+        settings.number_if_set("jute.maxbuffer.extrasize").map_or(max_buffer.max(1024), usize_or_max);
     let (disk_low, disk_critical) = read_disk_limits(settings);
     let self_check_ms = settings.number_or_off("selfCheck.intervalMs");
+
     Some(StorageConfig {
         data_log_dir: settings.text("dataLogDir").map_or_else(|| data_dir.clone(), PathBuf::from),
         data_dir,
@@ -266,7 +332,7 @@ fn read_storage(settings: &mut Settings) -> Option<StorageConfig> {
         log_size_limit: (log_limit_kib > 0).then(|| log_limit_kib * 1024),
         force_sync,
         fsync_warning: Duration::from_millis(settings.number("fsync.warningthresholdms").unsigned_abs()),
-        max_record: max_buffer.saturating_add(extra),
+        max_record: max_buffer.saturating_add(extra_bytes),
         digest_enabled: settings.flag("digest.enabled"),
         compression: read_compression(settings),
         last_processed: settings.flag("serializeLastProcessedZxid.enabled"),
@@ -321,7 +387,7 @@ fn read_max_buffer(settings: &mut Settings) -> usize {
         let place = settings.place("jute.maxbuffer");
         settings.warn(place, format!("jute.maxbuffer={asked} is too high: {BUFFER_MAX} is used"));
     }
-    size_of(asked.min(BUFFER_MAX))
+    usize_or_max(asked.min(BUFFER_MAX))
 }
 
 fn read_client(settings: &mut Settings, own: Option<OwnLine<'_>>) -> ClientPortConfig {
@@ -332,14 +398,15 @@ fn read_client(settings: &mut Settings, own: Option<OwnLine<'_>>) -> ClientPortC
         backlog: u32::try_from(backlog).ok(),
         max_buffer: read_max_buffer(settings),
         zone: settings.text("keeper.availabilityZone").unwrap_or_default(),
-        outstanding_limit: size_of(settings.number("globalOutstandingLimit")),
+        outstanding_limit: usize_or_max(settings.number("globalOutstandingLimit")),
         sessionless_timeout: settings.number("nio.sessionlessCnxnTimeout").unsigned_abs(),
         throttle: read_throttle(settings),
         keep_alive: settings.flag("clientTcpKeepAlive"),
     }
 }
 
-fn read_limits(settings: &mut Settings, distributed: bool) -> (u64, u64) {
+/// `initLimit` and `syncLimit`, in ticks. Only an ensemble must set them.
+fn read_init_and_sync_limits(settings: &mut Settings, distributed: bool) -> (u64, u64) {
     let mut limit = |key, standalone| {
         if distributed {
             settings.required(key)
@@ -354,6 +421,7 @@ fn read_net(settings: &mut Settings, tick_ms: u64, init_limit: u64) -> NetConfig
     let retries = read_bind_retries(settings);
     let connect_ticks = settings.number_or_off("connectToLearnerMasterLimit");
     let connect_ticks = if connect_ticks == 0 { init_limit } else { connect_ticks };
+
     NetConfig {
         listen_on_all_ips: settings.flag("quorumListenOnAllIPs"),
         bind_retries: u32::try_from(retries).ok().filter(|retries| *retries > 0),
@@ -392,10 +460,12 @@ fn read_peer(
     memory: MemorySettings,
 ) -> PeerConfig {
     let snap_kib = settings.number("snapSizeLimitInKb");
-    // Voters tell only each other about a new leader, so an observer has to ask. Upstream's interval grows to a minute,
-    // and an ensemble may wait that long after an outage.
+
+    // Voters tell only each other about a new leader, so an observer has to ask. Upstream's interval grows to
+    // a minute, and an ensemble may wait that long after an outage.
     let observes = membership.as_ref().is_some_and(|members| !members.committed.is_voter(my_id));
-    let longest_interval = if observes { 400 } else { 500 };
+    let default_election_max_ms = if observes { 400 } else { 500 };
+
     PeerConfig {
         my_id,
         membership,
@@ -403,7 +473,7 @@ fn read_peer(
         init_limit,
         sync_limit,
         timing: Timing::of(tick_ms, sync_limit),
-        commit_log_count: size_of(settings.number("commitLogCount")),
+        commit_log_count: usize_or_max(settings.number("commitLogCount")),
         log_sync_factor: settings.decimal("snapshotSizeFactor"),
         sync_limits: read_sync_limits(settings),
         snap_count: settings.number("snapCount").unsigned_abs(),
@@ -412,7 +482,7 @@ fn read_peer(
         election_min_ms: settings.number("fastleader.minNotificationInterval").unsigned_abs(),
         election_max_ms: settings
             .number_if_set("fastleader.maxNotificationInterval")
-            .map_or(longest_interval, i64::unsigned_abs),
+            .map_or(default_election_max_ms, i64::unsigned_abs),
         election_finalize_ms: 200,
         epoch_wait_ms: u64::try_from(settings.number("leader.maxTimeToWaitForEpoch")).ok(),
         leader_serves: !settings.disables_protection("leaderServes", "no"),
@@ -428,14 +498,15 @@ fn read_peer(
 }
 
 fn read_sync_limits(settings: &mut Settings) -> SyncLimits {
-    let mut read = |key| size_of(settings.number(key));
+    let mut read = |key| usize_or_max(settings.number(key));
     SyncLimits {
         snapshots: read("leader.maxConcurrentSnapSyncs"),
         diffs: read("leader.maxConcurrentDiffSyncs"),
     }
 }
 
-/// The seed of the core's random numbers. It differs between members and between starts. Its quality does not matter.
+/// The seed of the core's random numbers. It differs between members and between starts. Its quality does not
+/// matter.
 fn rand_seed(my_id: ServerId) -> u64 {
     let time = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
     u64::from(time.subsec_nanos()) ^ (my_id.0.unsigned_abs() << 40) ^ u64::from(std::process::id())
@@ -465,6 +536,6 @@ fn read_admin(settings: &mut Settings) -> AdminConfig {
     }
 }
 
-fn size_of(value: i64) -> usize {
+fn usize_or_max(value: i64) -> usize {
     usize::try_from(value).unwrap_or(usize::MAX)
 }
