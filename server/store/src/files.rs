@@ -1,4 +1,12 @@
-//! File operations with errors that name the file, and the only way to replace small files.
+//! The file operations that the parts of the store share. Each [`StoreError`] from here names its file.
+//!
+//! - [`write_small`] and [`replace`] put a new file in the place of an old one. A crash leaves one of the
+//!   two, and the new one is durable when they return.
+//! - [`open_to_change`] is for a file that is changed in place, such as `lineage`. That is not atomic, so the
+//!   reader of such a file must recognize a torn write.
+//! - [`remove`], [`rename`], [`write_whole`] and [`copy_file`] do not sync the directory. The caller does
+//!   that with [`sync_dir`].
+//! - [`Window`] reads a file of any size, also one with unreadable sectors.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -12,7 +20,7 @@ use crate::error::StoreError;
 use crate::names::{self, Layout, Named};
 use crate::zeros;
 
-/// Longest small file that is read: epoch files and markers hold one number.
+/// The most bytes that [`read_small_bytes`] reads.
 const MAX_SMALL_FILE: usize = 4096;
 
 pub(crate) fn sync_dir<D: Disk>(disk: &D, dir: &Path) -> Result<(), StoreError> {
@@ -73,25 +81,27 @@ pub(crate) fn list_snapshots<D: Disk>(disk: &D, layout: &Layout) -> Result<Vec<N
     Ok(snapshots)
 }
 
-/// The content of a small file, or `None` if there is no such file.
+/// As [`read_small_bytes`], as text. Bytes that are not UTF-8 become replacement characters.
 pub(crate) fn read_small<D: Disk>(disk: &D, path: &Path) -> Result<Option<String>, StoreError> {
     Ok(read_small_bytes(disk, path)?.map(|content| String::from_utf8_lossy(&content).into_owned()))
 }
 
-/// As [`read_small`], for a file that users write and that may have another encoding.
+/// The first [`MAX_SMALL_FILE`] bytes of a file, or `None` if there is no such file. A longer file is no
+/// error.
 pub(crate) fn read_small_bytes<D: Disk>(disk: &D, path: &Path) -> Result<Option<Vec<u8>>, StoreError> {
     let mut file = match disk.open(path, false) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         other => other.map_err(StoreError::io(path, "open"))?,
     };
+
     let mut content = vec![0; MAX_SMALL_FILE];
     let len = file.read_at(0, &mut content).map_err(StoreError::io(path, "read"))?;
     content.truncate(len);
     Ok(Some(content))
 }
 
-/// Replaces a small file so that a crash at any point leaves the old or the new content, and returns only when the
-/// new one is durable: write beside it, fsync, rename over it, fsync the directory.
+/// Replaces a small file so that a crash at any point leaves the old or the new content, and returns only
+/// when the new one is durable: write beside it, fsync, rename over it, fsync the directory.
 pub(crate) fn write_small<D: Disk>(disk: &D, path: &Path, content: &str) -> Result<(), StoreError> {
     let tmp = names::tmp_of(path);
     let written = write_whole(disk, &tmp, content.as_bytes());
@@ -124,7 +134,8 @@ pub(crate) fn copy_file<D: Disk>(disk: &D, mut source: Window<D::File>, to: &Pat
     copy.sync().map_err(StoreError::sync(to))
 }
 
-/// True if the mode or the owner of a file has refused an operation. A run as root and a backup tool leave such files.
+/// True if an operation has failed for lack of permission. A run as root or a backup tool can leave files
+/// with another owner or mode.
 pub(crate) fn is_denied<T>(result: &io::Result<T>) -> bool {
     result.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::PermissionDenied)
 }
@@ -140,14 +151,16 @@ pub(crate) fn open_to_change<D: Disk>(disk: &D, path: &Path) -> Result<D::File, 
     opened.map_err(StoreError::io(path, "open"))
 }
 
-/// Opens a file only for an fsync, which needs no permission to write.
+/// Opens a file for an fsync. If this process may not write the file, it opens it for reading, which is
+/// enough for that.
 pub(crate) fn open_to_sync<D: Disk>(disk: &D, path: &Path) -> io::Result<D::File> {
     let for_writing = true;
     let opened = disk.open(path, for_writing);
     if is_denied(&opened) { disk.open(path, !for_writing) } else { opened }
 }
 
-/// Replaces `path` durably by the file that `write` creates and syncs. A crash leaves the old file or the new one.
+/// Replaces `path` durably by the file that `write` creates and syncs. A crash leaves the old file or the new
+/// one.
 pub(crate) fn replace<D: Disk, T>(
     disk: &D,
     path: &Path,
@@ -179,16 +192,18 @@ pub(crate) fn read_marker<D: Disk>(disk: &D, path: PathBuf) -> Result<MarkerCont
     })
 }
 
-/// A file read through a window that moves forward, so that neither small reads nor huge files cost much.
+/// Reads a file through a buffer of [`WINDOW`] bytes, so that a small read seldom needs a system call, and a
+/// huge file needs little memory. It is fastest if the offsets grow.
 pub(crate) struct Window<F> {
     file: F,
     path: PathBuf,
     buf: Vec<u8>,
+    /// The offset of `buf` in the file.
     start: u64,
     size: u64,
     /// Sectors that cannot be read count as zeros.
     is_lenient: bool,
-    /// A lenient read has met such a sector.
+    /// A lenient read has failed, and was repeated sector by sector.
     pub(crate) has_unreadable: bool,
     /// The numbers of the sectors that a lenient read has replaced with zeros.
     zeroed: BTreeSet<u64>,
@@ -244,16 +259,19 @@ impl<F: DiskFile> Window<F> {
             self.buf.truncate(read.map_err(StoreError::io(&self.path, "read"))?);
             self.start = offset;
         }
+
         let from = self.buf.len().min((offset - self.start) as usize);
         let to = self.buf.len().min(from + len);
         Ok(&self.buf[from..to])
     }
 
-    /// Fills the buffer sector by sector, and returns its length.
+    /// Fills the buffer sector by sector, with zeros for what cannot be read. Returns the length of the
+    /// buffer.
     fn read_sectors(&mut self, offset: u64) -> usize {
         self.has_unreadable = true;
         let first = (offset.next_multiple_of(SECTOR) - offset).min(self.buf.len() as u64);
         let (head, rest) = self.buf.split_at_mut(first as usize);
+
         let mut at = offset;
         for sector in [head].into_iter().chain(rest.chunks_mut(SECTOR as usize)) {
             let read = self.file.read_at(at, sector).unwrap_or(0);
