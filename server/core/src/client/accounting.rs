@@ -1,4 +1,5 @@
-//! Counts the requests of a connection for the limits of its application, and for a user who watches the load.
+//! Counts the requests of a connection for the limits of its application, and for a user who watches the
+//! load.
 
 use std::sync::Arc;
 
@@ -9,46 +10,52 @@ use super::meter::{Meter, Metered, first_path};
 use super::{ClientConn, CloseReason};
 use crate::time::Now;
 
-/// A connection takes a request at least this many times a timeout. So its session lives, and its client hears from the
-/// server before it gives up.
+/// A connection takes a request at least this many times a timeout. So its session lives, and its client
+/// hears from the server before it gives up.
 const REQUESTS_PER_TIMEOUT: u64 = 4;
 
 impl ClientConn {
     /// `bytes` is the length of the whole request.
     #[inline]
     pub(super) fn count_request(&mut self, op: i32, body: &[u8], bytes: usize) {
-        if !self.flow.has_limiter() && self.meter.is_none() || op == OpCode::Ping as i32 {
+        let is_counted = self.flow.has_limiter() || self.meter.is_some();
+        if !is_counted || op == OpCode::Ping as i32 {
             return;
         }
         self.flow.count(bytes);
-        self.meter.iter_mut().for_each(|meter| meter.count(op, body, bytes));
+        if let Some(meter) = &mut self.meter {
+            meter.count(op, body, bytes);
+        }
     }
 
+    /// Charges the application for what the connection has used, which may begin a wait.
     pub(super) fn pay(&mut self, now: Now) {
         self.flow.pay(self.output.total(), now.mono, self.longest_wait_ms());
     }
 
     /// For how long the connection may leave requests in its socket.
     pub(super) fn longest_wait_ms(&self) -> u64 {
-        self.session.span_ms() / REQUESTS_PER_TIMEOUT
+        self.session.timeout_span_ms() / REQUESTS_PER_TIMEOUT
     }
 
-    /// Finds the application of the connection. If the client `has_logged_in` just now, and that application has all its sessions,
-    /// the session ends.
+    /// Finds the application of the connection. If the client `has_logged_in` just now, and that application
+    /// has all its sessions, the session ends.
     pub(super) fn join_tenant(&mut self, has_logged_in: bool) {
         let tenants = &self.config.limits.tenants;
         let version = tenants.version();
         let tenant = self.guest.find(tenants, self.identity.ids(), has_logged_in);
-        let tenant = tenant.filter(|_| self.ending.is_welcome());
+        let tenant = if self.ending.is_welcome() { tenant } else { None };
+
         if tenant.is_some() || self.flow.has_limiter() {
-            let limit = |tenant: &Arc<super::Tenant>| {
+            let watch_limit = |tenant: &Arc<super::Tenant>| {
                 tenant.limits().watches.and_then(|most| usize::try_from(most).ok())
             };
             self.shared
                 .watches
                 .lock()
-                .set_tenant(self.conn, tenant.as_ref().map(|tenant| (&tenant.name, limit(tenant))));
+                .set_tenant(self.conn, tenant.as_ref().map(|tenant| (&tenant.name, watch_limit(tenant))));
         }
+
         let arrival = if self.session.claimed().is_none() { Arrival::New } else { Arrival::Resumed };
         let name = tenant.as_ref().map(|tenant| tenant.name.clone()).unwrap_or_default();
         if !self.flow.join_tenant((tenant, version), has_logged_in.then_some(arrival), self.output.total()) {
@@ -56,9 +63,9 @@ impl ClientConn {
         }
     }
 
-    /// Makes a guest (see [`super::Tenants`]) count for the application whose chroot this request names. False if that ends
-    /// the session.
-    pub(super) fn visit(&mut self, op: i32, body: &[u8]) -> bool {
+    /// Makes a [guest](super::guest::TenantMembership) count for the application whose chroot this request
+    /// names. False if that ends the session.
+    pub(super) fn count_guest_in_chroot(&mut self, op: i32, body: &[u8]) -> bool {
         if !self.guest.is_listed() {
             return true;
         }

@@ -52,10 +52,12 @@ impl Chroots {
         if self.0.is_none() {
             return Ok(());
         }
+
         let check = |(index, part): (usize, Result<Request, ErrorCode>)| match part {
             Ok(part) if self.allows(&part) => Ok(()),
             other => Err((index, other.err().unwrap_or(ErrorCode::NoAuth))),
         };
+
         if !matches!(op, OpCode::Multi | OpCode::KeeperMulti | OpCode::MultiRead | OpCode::KeeperMultiRead) {
             return check((0, decode(op, body.clone())));
         }
@@ -111,16 +113,22 @@ impl Chroots {
         }
     }
 
-    /// A client ignores the error of a `setWatches`, so a refusal would cost it the watches in its chroot too.
+    /// A client ignores the error of a `setWatches`, so a refusal would cost it the watches in its chroot
+    /// too.
     pub(super) fn drop_foreign_watches(&self, request: &mut Request) {
-        let (of_nodes, of_more) = match request {
+        let (node_watches, other_watches) = match request {
             Request::SetWatches { data, exist, child, .. } => ([data, exist], vec![child]),
             Request::SetWatches2 { data, exist, child, persistent, persistent_recursive, .. } => {
                 ([data, exist], vec![child, persistent, persistent_recursive])
             }
             _ => return,
         };
-        of_nodes.into_iter().for_each(|paths| paths.retain(|path| self.shows(path)));
-        of_more.into_iter().for_each(|paths| paths.retain(|path| self.contains(path)));
+
+        for paths in node_watches {
+            paths.retain(|path| self.shows(path));
+        }
+        for paths in other_watches {
+            paths.retain(|path| self.contains(path));
+        }
     }
 }

@@ -88,7 +88,8 @@ pub enum CloseReason {
     NoHeadroomForWatches,
     #[error("a connect request of {0} bytes is too long")]
     LongConnectRequest(usize),
-    /// The core answered a request that was not sent. That is a defect of the server, and ends this connection only.
+    /// The core answered a request that was not sent. That is a defect of the server, and ends this
+    /// connection only.
     #[error("internal error: {0}")]
     Internal(String),
 }

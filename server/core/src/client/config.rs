@@ -7,8 +7,8 @@ use crate::config::{Rules, Timing};
 use crate::session::SessionPasswords;
 use crate::tree::DataTree;
 
-/// Bytes of the requests of one connection that may wait: four of the largest size by default, so that a pipeline of large
-/// writes keeps moving.
+/// Bytes of the requests of one connection that may wait: four of the largest size by default, so that a
+/// pipeline of large writes keeps moving.
 pub const OUTSTANDING_BYTES_MAX: usize = 4 << 20;
 
 /// Names and defaults are upstream's where it has them.
@@ -17,18 +17,19 @@ pub struct ClientConfig {
     /// `minSessionTimeout` and `maxSessionTimeout`, milliseconds.
     pub min_session_timeout_ms: i32,
     pub max_session_timeout_ms: i32,
-    /// `zookeeper.nio.sessionlessCnxnTimeout`: a connection without a session is closed after this, milliseconds.
+    /// `zookeeper.nio.sessionlessCnxnTimeout`: a connection without a session is closed after this,
+    /// milliseconds.
     pub sessionless_timeout_ms: u64,
     /// Requests of one connection that may wait; while there are as many, its socket is not read
     /// (`globalOutstandingLimit` is the server's; one connection may use it up).
     pub outstanding_max: usize,
-    /// The same in bytes; one request more fits. A request keeps its own bytes, and those of the identities that a write
-    /// carries to the leader.
+    /// The same in bytes; one request more fits. A request keeps its own bytes, and those of the identities
+    /// that a write carries to the leader.
     pub outstanding_bytes_max: usize,
     /// Bytes of waiting requests that need no credit from the pool for requests.
     pub request_allowance: usize,
-    /// Bytes of a `multiRead` in the dialect of ClickHouse Keeper, unless `jute.maxbuffer` is more. ClickHouse puts all
-    /// reads of a query into one request.
+    /// Bytes of a `multiRead` in the dialect of ClickHouse Keeper, unless `jute.maxbuffer` is more.
+    /// ClickHouse puts all reads of a query into one request.
     pub keeper_read_max: usize,
     /// Bytes of replies waiting for the socket at which no further request of the connection is carried out.
     pub output_max: usize,

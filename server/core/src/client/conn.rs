@@ -1,4 +1,8 @@
-//! [`ClientConn`]: the state of one connection and the loop that drives it.
+//! [`ClientConn`]: the state of one connection, and the loop that drives it.
+//!
+//! [`ClientConn::drive`] never waits for the socket or the core. It takes a request out of the input only
+//! while the limits allow that. The others stay there, so a client that sends too much is slowed by TCP. The
+//! other files of this folder add the methods for handshakes, requests and replies.
 
 use std::net::IpAddr;
 use std::sync::{Arc, Weak};
@@ -13,7 +17,7 @@ use super::departure::Mobility;
 use super::ending::CloseProgress;
 use super::fifo::Fifo;
 use super::flow::{FlowControl, SocketReading};
-use super::frame::{announced, take_frame};
+use super::frame::{announced_len, take_frame};
 use super::guest::TenantMembership;
 use super::identity::Identity;
 use super::liveness::Liveness;
@@ -31,7 +35,8 @@ use crate::Shared;
 use crate::input::{ClientCommand, ConnId};
 use crate::time::{Instant, Now};
 
-/// The longest packet of a client that lacks a required login. A Kerberos ticket of Active Directory has up to 48 kB.
+/// The longest packet of a client that lacks a required login. A Kerberos ticket of Active Directory has up
+/// to 48 kB.
 const LOGIN_MAX: usize = 64 << 10;
 
 /// Requests of one connection that are not answered, and their bytes.
@@ -43,9 +48,10 @@ pub struct OutstandingRequests {
 
 /// One client connection.
 ///
-/// The owner of the socket calls [`Self::drive`] whenever bytes came, the inbox was filled or output was sent, then carries
-/// out [`Self::drain_commands`] and writes [`Self::output`]; [`Self::on_tick`] at [`Self::next_deadline`]. Once
-/// [`Self::closing`] gives a reason it sends what is left of the output and closes the socket.
+/// The owner of the socket calls [`Self::drive`] whenever bytes came, the inbox was filled or output was
+/// sent, then carries out [`Self::drain_commands`] and writes [`Self::output`]; [`Self::on_tick`] at
+/// [`Self::next_deadline`]. Once [`Self::closing`] gives a reason it sends what is left of the output and
+/// closes the socket.
 #[derive(Debug)]
 pub struct ClientConn {
     pub(super) conn: ConnId,
@@ -65,7 +71,7 @@ pub struct ClientConn {
     pub(super) fifo: Fifo,
     pub(super) long_reads: LongReads,
     pub(super) waker: Waker,
-    pace: TransferSpeed,
+    transfer_speed: TransferSpeed,
     /// The bytes that the last time slice has left in the input.
     input_left: usize,
     pub(super) output: OutputBuffer,
@@ -104,7 +110,7 @@ impl ClientConn {
             fifo: Fifo::default(),
             long_reads: LongReads::default(),
             waker: Waker::noop().clone(),
-            pace: TransferSpeed::default(),
+            transfer_speed: TransferSpeed::default(),
             input_left: 0,
             commands: Vec::new(),
             stats: ConnStats::new(now),
@@ -122,16 +128,20 @@ impl ClientConn {
         self.waker = waker;
     }
 
-    /// True if the last time slice has used up its work. [`Self::drive`] has to be called again, after other connections.
+    /// True if the last time slice has used up its work. [`Self::drive`] has to be called again, after other
+    /// connections.
     pub const fn has_more(&self) -> bool {
         self.time_slice.is_used_up()
     }
 
-    /// Runs one time slice: handles messages and `input` as far as the limits allow. The rest stays in `input`.
+    /// Runs one time slice: handles messages and `input` as far as the limits allow. The rest stays in
+    /// `input`.
     pub fn drive(&mut self, now: Now, input: &mut BytesMut) {
         self.time_slice.begin();
-        self.pace.moved(input.len().saturating_sub(self.input_left));
+        self.transfer_speed.moved(input.len().saturating_sub(self.input_left));
         self.output.begin_round(self.config.output_max);
+
+        // What has changed in the server since the last time slice.
         self.check_dialect();
         self.check_lease(now);
         self.connect_if_due(now);
@@ -140,18 +150,22 @@ impl ClientConn {
             self.check_chroot_login();
             self.join_tenant(false);
         }
-        let before = input.len();
+
+        // Answers come before new requests, because they free the memory and the places that those need.
+        let input_before = input.len();
         loop {
-            self.write_on(now);
+            self.resume_unwritten(now);
             self.advance(now);
             self.take_messages(now);
             self.pay(now);
+
             if self.has_more() || self.stops_at(input) || !self.takes_requests(now, input) {
                 break;
             }
             if self.read_quickly(now, input) {
                 continue;
             }
+
             let uncounted =
                 if self.session.is_established() { 0 } else { Xids::of_handshake(input).uncounted() };
             match take_frame(input, self.packet_max(), uncounted) {
@@ -170,7 +184,8 @@ impl ClientConn {
                 Err(reason) => self.close(reason),
             }
         }
-        self.look_ahead(now, input, before - input.len());
+
+        self.look_ahead(now, input, input_before - input.len());
         if !self.time_slice.is_fast_path() {
             self.depart(now);
         }
@@ -181,12 +196,13 @@ impl ClientConn {
     fn end_time_slice(&mut self, now: Now) {
         self.output.end_round();
         if !self.has_more() {
-            self.pace
-                .set_waiting(self.output_full() || self.admitted_len() > 0 && self.wants_input(), now.mono);
+            let waits_for_client = self.output_full() || (self.admitted_len() > 0 && self.wants_input());
+            self.transfer_speed.set_waiting(waits_for_client, now.mono);
             if !self.flow.waits_for_answer_memory() {
                 self.unwritten.reserved.withdraw();
             }
         }
+
         let timeout_ms = self.silence_limit_ms();
         if self.flow.end_round(&self.fifo, &mut self.stats, now.mono, timeout_ms) {
             self.close(CloseReason::Late);
@@ -201,14 +217,18 @@ impl ClientConn {
 
     /// False if the next request has to wait.
     fn takes_requests(&mut self, now: Now, input: &[u8]) -> bool {
-        let waited = self.flow.credit.waits();
+        // The wait for credit is itself a reason not to read. So a connection that waits asks for credit
+        // first, and looks at the other reasons afterwards.
+        let waited_for_credit = self.flow.credit.waits();
         if !self.has_headroom_for_request()
-            || !waited && self.flow.reading(&self.fifo) != SocketReading::Requests
+            || (!waited_for_credit && self.flow.reading(&self.fifo) != SocketReading::Requests)
         {
             self.flow.credit.stop_waiting();
             return false;
         }
-        let Some((len, arrived)) = announced(input, self.packet_max()) else { return true };
+
+        let Some((len, arrived)) = announced_len(input, self.packet_max()) else { return true };
+
         // A client without a session or without its login must not take the memory of the others.
         if !self.session.is_established() && len > self.config.request_allowance {
             self.close(CloseReason::LongConnectRequest(len));
@@ -220,15 +240,21 @@ impl ClientConn {
             }
             return len <= LOGIN_MAX;
         }
+
         self.flow.credit.admits((len, arrived), self.fifo.bytes(), now.mono, &self.waker)
-            && (!waited || self.flow.reading(&self.fifo) == SocketReading::Requests)
+            && (!waited_for_credit || self.flow.reading(&self.fifo) == SocketReading::Requests)
     }
 
-    /// Answers the pings behind requests that stay in `input`. `taken` bytes have left it since the last call.
+    /// Answers the pings behind requests that stay in `input`. `taken` bytes have left it since the last
+    /// call.
     fn look_ahead(&mut self, now: Now, input: &mut BytesMut, taken: usize) {
-        let looks = self.flow.reading(&self.fifo) == SocketReading::Pings && self.has_headroom_for_request();
-        let most = if looks { self.config.outstanding_max - self.fifo.len() } else { 0 };
-        for ping in self.flow.look_ahead(now.mono, (input, taken), 8 + self.wire.width().extra(), most) {
+        let takes_only_pings =
+            self.flow.reading(&self.fifo) == SocketReading::Pings && self.has_headroom_for_request();
+        let most = if takes_only_pings { self.config.outstanding_max - self.fifo.len() } else { 0 };
+
+        // A ping has only an xid and an operation.
+        let ping_len = 8 + self.wire.width().extra();
+        for ping in self.flow.look_ahead(now.mono, (input, taken), ping_len, most) {
             if self.closing().is_none() {
                 self.packet_received(now);
                 self.on_request(now, ping);
@@ -253,14 +279,14 @@ impl ClientConn {
         self.flow.waits_for_place()
     }
 
-    /// Sets whether the server is overloaded. Then this connection takes a round of requests and waits for their
-    /// answers. Further requests stay in the socket, and so slow the client down.
+    /// Sets whether the server is overloaded. Then this connection takes a round of requests and waits for
+    /// their answers. Further requests stay in the socket, and so slow the client down.
     pub const fn set_overloaded(&mut self, overloaded: bool) {
         self.flow.set_overloaded(overloaded);
     }
 
-    /// False while the socket should not be read: the session is not settled, too many requests or replies wait, or the
-    /// last request is in.
+    /// False while the socket should not be read: the session is not settled, too many requests or replies
+    /// wait, or the last request is in.
     pub fn wants_input(&self) -> bool {
         self.has_headroom_for_request() && self.flow.reading(&self.fifo) == SocketReading::Requests
     }
@@ -278,13 +304,14 @@ impl ClientConn {
         self.output.unsent()
     }
 
-    /// The first `sent` bytes of [`Self::output`] are sent. Call [`Self::drive`] next: requests may have waited for it.
+    /// The first `sent` bytes of [`Self::output`] are sent. Call [`Self::drive`] next: requests may have
+    /// waited for it.
     ///
     /// # Panics
     /// If `sent` exceeds the output.
     pub fn consume_output(&mut self, sent: usize) {
         self.output.consume(sent, self.unwritten.is_some());
-        self.pace.moved(sent);
+        self.transfer_speed.moved(sent);
     }
 
     /// What to pass to the core, in this order.
@@ -297,29 +324,32 @@ impl ClientConn {
         self.ending.closing()
     }
 
-    /// Ends the connection: nothing is read, carried out or taken from the inbox any more. Its watches go at once, or
-    /// as long work. The session lives on unless it was closed.
+    /// Ends the connection: nothing is read, carried out or taken from the inbox any more. Its watches go at
+    /// once, or as long work. The session lives on unless it was closed.
     pub fn close(&mut self, reason: CloseReason) {
         if self.closing().is_some() {
             return;
         }
+
         self.ending.close(reason);
         self.inbox.close();
         self.fifo.clear();
         self.unwritten.clear();
         self.flow.close();
+
         // First, because a read that is away may still set watches.
         self.long_reads.forget();
         if !self.shared.watches.lock().remove_some(self.conn) {
-            self.hand_over(Weak::new());
+            self.queue_long_work(Weak::new());
         }
         if self.session.core_knows() {
             self.commands.push(ClientCommand::Disconnected);
         }
     }
 
-    /// The client is alive, although no whole request came: bytes came from it, or it took output that had waited
-    /// because its buffers were full. Output that the socket takes at once says nothing about the client.
+    /// The client is alive, although no whole request came: bytes came from it, or it took output that had
+    /// waited because its buffers were full. Output that the socket takes at once says nothing about the
+    /// client.
     pub fn on_progress(&mut self, now: Now) {
         // Without a session only a whole packet counts, or a byte now and then would hold a place for ever.
         if self.session.is_established() && self.closing().is_none() {
@@ -329,28 +359,38 @@ impl ClientConn {
         }
     }
 
-    fn heard(&self) -> Instant {
+    fn last_heard(&self) -> Instant {
         self.flow.heard_ahead().unwrap_or(self.liveness.last_heard())
     }
 
-    /// When [`Self::on_tick`] is wanted: a connection that is silent for a session timeout is dead, and one without a
-    /// session gets less time.
+    /// When [`Self::on_tick`] is wanted: a connection that is silent for a session timeout is dead, and one
+    /// without a session gets less time.
     pub fn next_deadline(&self) -> Option<Instant> {
-        let silent = self.heard().plus_ms(self.silence_limit_ms());
-        let deadline = if self.client_waits() { silent.min(self.keep_alive_at()) } else { silent };
-        let flow = self.flow.next_deadline(self.fifo.next_needs_lease() || self.session.waits_for_lease());
-        let others = [self.pace.deadline(), self.lease_deadline(), flow, self.departure_deadline()];
-        self.closing().is_none().then(|| others.into_iter().flatten().fold(deadline, Instant::min))
+        if self.closing().is_some() {
+            return None;
+        }
+
+        let silence_end = self.last_heard().plus_ms(self.silence_limit_ms());
+        let deadline = if self.client_waits() { silence_end.min(self.keep_alive_at()) } else { silence_end };
+        let needs_lease = self.fifo.next_needs_lease() || self.session.waits_for_lease();
+        let others = [
+            self.transfer_speed.deadline(),
+            self.lease_deadline(),
+            self.flow.next_deadline(needs_lease),
+            self.departure_deadline(),
+        ];
+        Some(others.into_iter().flatten().fold(deadline, Instant::min))
     }
 
-    /// True while the client waits for this server. Nothing may be read from it then, so its silence says nothing.
+    /// True while the client waits for this server. Nothing may be read from it then, so its silence says
+    /// nothing.
     fn client_waits(&self) -> bool {
         let waits = || !self.fifo.is_empty() || self.flow.renews_session(&self.fifo);
         self.session.is_established() && !self.output_full() && waits()
     }
 
     fn keep_alive_at(&self) -> Instant {
-        self.liveness.keep_alive_at(self.session.span_ms())
+        self.liveness.keep_alive_at(self.session.timeout_span_ms())
     }
 
     /// Closes the connection if it has been silent for too long. Call [`Self::drive`] next.
@@ -359,25 +399,27 @@ impl ClientConn {
             self.liveness.hear(now.mono);
             self.touch(now);
         }
-        if let Some(is_slow) = self.pace.look(now.mono) {
-            self.leave_if_hoarding(now, is_slow);
+
+        if let Some(is_slow) = self.transfer_speed.poll_is_slow(now.mono) {
+            self.close_if_holding_memory(now, is_slow);
         }
-        let max_wait = self.silence_limit_ms();
-        if self.closing().is_some() || now.mono < self.heard().plus_ms(max_wait) {
+
+        let limit_ms = self.silence_limit_ms();
+        if self.closing().is_some() || now.mono < self.last_heard().plus_ms(limit_ms) {
             return;
         }
         let reason =
             if self.session.core_knows() { CloseReason::Idle } else { CloseReason::HandshakeTimeout };
-        self.close(reason(max_wait));
+        self.close(reason(limit_ms));
     }
 
     /// Closes the connection of a slow client if it holds memory that others need.
-    fn leave_if_hoarding(&mut self, now: Now, is_slow: bool) {
-        let old_nodes = self.unwritten.count(&self.shared, now.mono);
-        let held = old_nodes + if is_slow { self.output.excess() } else { 0 };
-        let is_missed =
+    fn close_if_holding_memory(&mut self, now: Now, is_slow: bool) {
+        let old_node_bytes = self.unwritten.count(&self.shared, now.mono);
+        let held = old_node_bytes + if is_slow { self.output.excess() } else { 0 };
+        let others_need_memory =
             || self.flow.credit.is_missed(now.mono) || self.unwritten.reserved.is_missed(now.mono);
-        if self.shared.backlog.evicts(held, is_slow) || is_slow && is_missed() {
+        if self.shared.backlog.evicts(held, is_slow) || (is_slow && others_need_memory()) {
             self.output.consume(self.output.unsent().len(), false);
             self.close(CloseReason::HoldsMemory);
         }
@@ -391,7 +433,7 @@ impl ClientConn {
             self.session.id(),
             self.session.timeout_ms(),
             self.fifo.len(),
-            self.heard(),
+            self.last_heard(),
         )
     }
 
@@ -415,13 +457,14 @@ impl ClientConn {
         self.stats.take_tally()
     }
 
-    /// Calls `each` for every top node below which something was read since the last call, with how many bytes.
+    /// Calls `each` for every top node below which something was read since the last call, with how many
+    /// bytes.
     pub fn take_reads(&mut self, each: impl FnMut(&str, Latencies)) {
         self.stats.take_reads(each);
     }
 
-    /// The requests that wait for the server. None while the client does not take its answers: then they wait for the
-    /// client, and must not slow down other connections.
+    /// The requests that wait for the server. None while the client does not take its answers: then they wait
+    /// for the client, and must not slow down other connections.
     pub fn outstanding(&self) -> OutstandingRequests {
         if self.output_full() {
             OutstandingRequests::default()
@@ -430,8 +473,8 @@ impl ClientConn {
         }
     }
 
-    /// True while the connect request waits. If the client leaves meanwhile, the owner of the socket must notice that:
-    /// the resumption would take the session from the client's next connection.
+    /// True while the connect request waits. If the client leaves meanwhile, the owner of the socket must
+    /// notice that: the resumption would take the session from the client's next connection.
     pub const fn handshake_waits(&self) -> bool {
         self.session.waits_for_lease()
     }
@@ -446,13 +489,17 @@ impl ClientConn {
         self.session.is_established().then_some(self.session.id())
     }
 
-    /// True while [`Self::output`] holds so much that [`Self::drive`] goes no further: it has to be called again once some
-    /// is sent.
+    /// True while [`Self::output`] holds so much that [`Self::drive`] goes no further: it has to be called
+    /// again once some is sent.
     pub fn output_full(&self) -> bool {
         self.output.is_full() || self.unwritten.is_some()
     }
 
     fn silence_limit_ms(&self) -> u64 {
-        if self.session.core_knows() { self.session.span_ms() } else { self.config.sessionless_timeout_ms }
+        if self.session.core_knows() {
+            self.session.timeout_span_ms()
+        } else {
+            self.config.sessionless_timeout_ms
+        }
     }
 }

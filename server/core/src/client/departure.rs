@@ -16,7 +16,8 @@ enum DepartureStage {
     Listed(Zxid, Bytes),
 }
 
-/// The connection of a proxy on its way to its session handoff. It takes no more requests, and sends none to the core.
+/// The connection of a proxy on its way to its session handoff. It takes no more requests, and sends none to
+/// the core.
 #[derive(Debug)]
 struct Departure {
     /// For the log, if there is no handoff.
@@ -29,22 +30,22 @@ struct Departure {
 #[derive(Debug, Default)]
 pub(super) struct Mobility {
     /// [`crate::Shared::interruptions`] at the handshake. `None` unless the client is a proxy.
-    since: Option<u64>,
+    interruptions_at_handshake: Option<u64>,
     departure: Option<Box<Departure>>,
 }
 
 impl Mobility {
     pub(super) const fn of_proxy(interruptions: u64) -> Self {
-        Self { since: Some(interruptions), departure: None }
+        Self { interruptions_at_handshake: Some(interruptions), departure: None }
     }
 
     pub(super) const fn is_movable(&self) -> bool {
-        self.since.is_some()
+        self.interruptions_at_handshake.is_some()
     }
 
     /// True if the watches cannot have missed an event since the handshake.
     pub(super) fn is_uninterrupted(&self, interruptions: u64) -> bool {
-        self.since == Some(interruptions)
+        self.interruptions_at_handshake == Some(interruptions)
     }
 
     /// Begins the departure, unless it has begun.
@@ -62,11 +63,14 @@ impl Mobility {
     }
 
     pub(super) fn release(&mut self) {
-        self.departure.iter_mut().for_each(|departure| departure.is_released = true);
+        if let Some(departure) = &mut self.departure {
+            departure.is_released = true;
+        }
     }
 
-    /// Keeps the watches for the handoff. Without them there is none: the departure ends, and this returns its reason.
-    pub(super) fn pack(&mut self, watches: Option<(Zxid, Bytes)>) -> Option<CloseReason> {
+    /// Keeps the watches for the handoff. Without them there is none: the departure ends, and this returns
+    /// its reason.
+    pub(super) fn keep_watches_or_cancel(&mut self, watches: Option<(Zxid, Bytes)>) -> Option<CloseReason> {
         let Some((zxid, watches)) = watches else { return Some(self.departure.take()?.reason) };
         self.departure.as_mut()?.stage = DepartureStage::Listed(zxid, watches);
         None
@@ -81,7 +85,7 @@ impl Mobility {
     }
 
     /// True if the connection answers no more reads. The proxy repeats them.
-    pub(super) fn is_final(&self) -> bool {
+    pub(super) fn has_stopped_answering(&self) -> bool {
         self.is_departing() && self.waits_until().is_none()
     }
 
@@ -89,7 +93,7 @@ impl Mobility {
         self.departure.as_ref().is_some_and(|departure| departure.is_released)
     }
 
-    pub(super) fn listed(&self) -> Option<(Zxid, &Bytes)> {
+    pub(super) fn listed_watches(&self) -> Option<(Zxid, &Bytes)> {
         let DepartureStage::Listed(zxid, watches) = &self.departure.as_ref()?.stage else { return None };
         Some((*zxid, watches))
     }

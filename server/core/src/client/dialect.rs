@@ -1,4 +1,7 @@
-//! The nodes below `/keeper`, and the dialect of a connection that has read them.
+//! Answers reads of the nodes below `/keeper`, which describe the extensions of ClickHouse Keeper.
+//!
+//! A connection that has got the feature flags or the API version speaks Keeper's dialect from then on. Only
+//! in that dialect do Keeper's operations exist. A real znode `/keeper` hides these nodes.
 
 use bytes::Bytes;
 use zk_jute::keeper;
@@ -24,12 +27,10 @@ pub fn keeper_features(shared: &Shared, rules: &Rules) -> impl Iterator<Item = (
 pub fn why_no_keeper_features(shared: &Shared, rules: &Rules) -> Option<&'static str> {
     match shared.extensions() {
         _ if !rules.keeper_extensions => Some("keeper.extensions is false"),
-        Extensions::Absent => {
-            Some("the leader is a Java server or of release 0.1.0, or has keeper.extensions=false")
+        Extensions::Absent => Some("the leader is a Java server, or has keeper.extensions=false"),
+        Extensions::Served => {
+            Some("a voter is or was a Java server, or has keeper.extensions=false: let each voter join")
         }
-        Extensions::Served => Some(
-            "a voter is or was a Java server or of release 0.1.0, or has keeper.extensions=false: let each voter join",
-        ),
         Extensions::Announced => is_shadowed(shared)
             .then_some("the tree has a znode /keeper, which hides the flags: move its data to another path"),
     }
@@ -61,24 +62,34 @@ impl ClientConn {
     pub(super) fn read_keeper_node(&mut self, read: &QueuedRead) -> Option<Response> {
         let is_below_root =
             |body: &&Bytes| body.get(4..).is_some_and(|path| path.starts_with(keeper::ROOT.as_bytes()));
-        let request = &decode(read.op, read.body.as_ref().ok().filter(is_below_root)?.clone()).ok()?;
+        let body = read.body.as_ref().ok().filter(is_below_root)?;
+        let request = &decode(read.op, body.clone()).ok()?;
         let Request::GetData { path, watch: false } = request else { return None };
+
         let (shared, rules) = (&self.shared, &self.config.rules);
         let data: Bytes = match &**path {
             keeper::FEATURE_FLAGS => {
                 let features = keeper_features(shared, rules).enumerate();
                 let flags: u16 = features.map(|(bit, (_, on))| u16::from(on) << (15 - bit)).sum();
-                Some(flags).filter(|flags| *flags != 0)?.to_be_bytes().to_vec().into()
+                if flags == 0 {
+                    return None;
+                }
+                flags.to_be_bytes().to_vec().into()
             }
             keeper::API_VERSION if announces(shared) => keeper::API.into(),
             keeper::MAX_REQUEST_SIZE if announces(shared) => {
                 rules.max_buffer.max(self.config.keeper_read_max).to_string().into()
             }
             keeper::AVAILABILITY_ZONE if rules.keeper_extensions && !is_shadowed(shared) => {
-                Some(shared.zone.read().to_string()).filter(|zone| !zone.is_empty())?.into()
+                let zone = shared.zone.read().to_string();
+                if zone.is_empty() {
+                    return None;
+                }
+                zone.into()
             }
             _ => return None,
         };
+
         if [keeper::FEATURE_FLAGS, keeper::API_VERSION].contains(&&**path) {
             self.wire.switch_to_keeper();
         }

@@ -1,4 +1,5 @@
-//! Refuses writes that the ACL forbids without asking the leader (upstream `ZooKeeperServer.authWriteRequest`).
+//! Refuses writes that the ACL forbids without asking the leader (upstream
+//! `ZooKeeperServer.authWriteRequest`).
 
 use bytes::Bytes;
 use zk_jute::consts::perms;
@@ -29,6 +30,7 @@ pub(super) fn check(
         }
         _ => return Ok(()),
     };
+
     let (path, perm) = match &request {
         Ok(Request::Create(create)) => {
             fixup_acl(ids, create.acl.as_deref(), rules)?;
@@ -42,6 +44,7 @@ pub(super) fn check(
         }
         _ => return Ok(()),
     };
+
     let tree = shared.tree.read();
     let node = path.and_then(|path| tree.node(path));
     node.map_or(Ok(()), |node| check_acl(tree.acl(node), perm, ids, rules))

@@ -1,12 +1,13 @@
-//! The requests of one connection that are not answered yet, in the client's order (upstream `CommitProcessor`, one
-//! session's view).
+//! The requests of one connection that are not answered yet, in the client's order (upstream
+//! `CommitProcessor`, one session's view).
 //!
-//! A client's requests take effect in the order sent, even when it does not wait for answers. A read therefore waits for
-//! the writes before it, and a write waits for the reads before it: had it been sent on, a read ahead of it might see
-//! what it wrote. Writes behind writes go out at once, so a pipeline of writes is one batch for the quorum.
+//! A client's requests take effect in the order sent, even when it does not wait for answers. A read
+//! therefore waits for the writes before it, and a write waits for the reads before it: had it been sent on,
+//! a read ahead of it might see what it wrote. Writes behind writes go out at once, so a pipeline of writes
+//! is one batch for the quorum.
 //!
-//! Plain reads between two writes do not stop the pipeline. They go to the core with the second write, and the core
-//! answers them right before it applies that write.
+//! Plain reads between two writes do not stop the pipeline. They go to the core with the second write, and
+//! the core answers them right before it applies that write.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -20,10 +21,10 @@ use crate::input::{ClientRequest, EarlierRead};
 use crate::time::Instant;
 use crate::tree::PlainRead;
 
-/// Bytes of the answers to reads that may be at the core. A read counts [`PASSED_LEAST`] more than its data, because its
-/// node may grow meanwhile.
-const PASSED_MAX: usize = 32 << 10;
-const PASSED_LEAST: usize = 512;
+/// Bytes of the answers to reads that may be at the core. A read counts [`CARRIED_LEAST`] more than its data,
+/// because its node may grow meanwhile.
+const CARRIED_MAX: usize = 32 << 10;
+const CARRIED_LEAST: usize = 512;
 
 /// A reply that only waits for the replies before it.
 #[derive(Debug)]
@@ -42,7 +43,8 @@ pub(super) struct ReadyReply {
 pub(super) struct QueuedRead {
     pub xid: i32,
     pub op: OpCode,
-    /// The record as it came: taken apart it may be ten times as large. An error is the answer, in the order of the requests.
+    /// The record as it came: taken apart it may be ten times as large. An error is the answer, in the order
+    /// of the requests.
     pub body: Result<Bytes, ErrorCode>,
     /// Identities at the time of the request.
     pub ids: Arc<[Id]>,
@@ -82,16 +84,17 @@ enum FifoItem {
         xid: i32,
         op: i32,
         /// What the reads that it carries count.
-        passed: usize,
+        carried_bytes: usize,
     },
-    /// A read at the core.
-    Passed(EarlierRead),
+    /// A read that a later write has carried to the core.
+    Carried(EarlierRead),
     /// A write that waits for the reads before it, or for a place at the core.
     Held(ClientRequest),
     Local(FifoStep),
 }
 
-/// Bound: `outstanding_max` and `outstanding_bytes_max` of [`super::ClientConfig`], kept by the caller, and one request.
+/// Bound: `outstanding_max` and `outstanding_bytes_max` of [`super::ClientConfig`], kept by the caller, and
+/// one request.
 #[derive(Debug, Default)]
 pub(super) struct Fifo {
     items: VecDeque<(ReceivedRequest, FifoItem)>,
@@ -100,15 +103,17 @@ pub(super) struct Fifo {
     large: usize,
     /// [`FifoItem::Sent`] in `items`.
     sent: usize,
-    /// Reads in `items`.
+    /// Reads in `items` that are not carried.
     reads: usize,
+    /// [`FifoItem::Held`] in `items`.
     held: usize,
-    /// The items up to the last [`FifoItem::Sent`]. None of them is held, or a read that waits.
-    gone: usize,
-    /// A read behind those cannot go to the core, so the next write waits until they are answered.
-    read_stays: bool,
+    /// The number of items up to the last [`FifoItem::Sent`]. None of them is held, or a read that waits.
+    sent_prefix: usize,
+    /// The next write could not go to the core. The reads before it are not offered again for carrying, and
+    /// so are answered here.
+    waits_for_answers: bool,
     /// The sum over all [`FifoItem::Sent`].
-    passed: usize,
+    carried_bytes: usize,
 }
 
 impl Fifo {
@@ -121,14 +126,13 @@ impl Fifo {
         self.bytes
     }
 
-    /// The same without the read that is next. If that alone could fill the queue, no ping would be read while it waits.
+    /// The same without the read that is next. If that alone could fill the queue, no ping would be read
+    /// while it waits.
     pub(super) fn bytes_behind_first(&self) -> usize {
-        self.bytes
-            - self
-                .items
-                .front()
-                .filter(|_| self.next_read().is_some())
-                .map_or(0, |(received, _)| received.bytes)
+        match self.items.front() {
+            Some((received, FifoItem::Local(FifoStep::Read(_)))) => self.bytes - received.bytes,
+            _ => self.bytes,
+        }
     }
 
     /// Bytes of large requests.
@@ -155,7 +159,7 @@ impl Fifo {
     }
 
     /// True if a write has to wait for others.
-    pub(super) const fn holds(&self) -> bool {
+    pub(super) const fn holds_writes_back(&self) -> bool {
         self.reads > 0 || self.held > 0
     }
 
@@ -172,18 +176,19 @@ impl Fifo {
         self.bytes += received.bytes;
         self.large += received.large;
         if matches!(item, FifoItem::Sent { .. }) {
-            (self.sent, self.gone, self.read_stays) = (self.sent + 1, self.items.len() + 1, false);
+            (self.sent, self.sent_prefix, self.waits_for_answers) =
+                (self.sent + 1, self.items.len() + 1, false);
         }
         self.items.push_back((received, item));
     }
 
     fn pop_if(&mut self, wanted: impl FnOnce(&FifoItem) -> bool) -> Option<(Instant, FifoItem)> {
         let (received, item) = self.items.pop_front_if(|(_, item)| wanted(item))?;
-        self.gone = self.gone.saturating_sub(1);
+        self.sent_prefix = self.sent_prefix.saturating_sub(1);
         self.bytes -= received.bytes;
         self.large -= received.large;
-        if let FifoItem::Sent { passed, .. } = item {
-            (self.sent, self.passed) = (self.sent - 1, self.passed - passed);
+        if let FifoItem::Sent { carried_bytes, .. } = item {
+            (self.sent, self.carried_bytes) = (self.sent - 1, self.carried_bytes - carried_bytes);
         }
         Some((received.at, item))
     }
@@ -205,13 +210,13 @@ impl Fifo {
             self.push(received, FifoItem::Held(request));
             return None;
         }
-        self.push(received, FifoItem::Sent { xid: request.xid, op: request.op, passed: 0 });
+        self.push(received, FifoItem::Sent { xid: request.xid, op: request.op, carried_bytes: 0 });
         Some(request)
     }
 
     /// True if the next answer is not that of a write.
     pub(super) fn next_needs_lease(&self) -> bool {
-        matches!(self.items.front(), Some((_, FifoItem::Local(_) | FifoItem::Passed(_))))
+        matches!(self.items.front(), Some((_, FifoItem::Local(_) | FifoItem::Carried(_))))
     }
 
     /// The requests that are carried out here.
@@ -237,43 +242,45 @@ impl Fifo {
                 self.reads -= usize::from(matches!(step, FifoStep::Read(_)));
                 Some((since, step))
             }
-            (_, FifoItem::Sent { .. } | FifoItem::Passed(_) | FifoItem::Held(_)) => {
+            (_, FifoItem::Sent { .. } | FifoItem::Carried(_) | FifoItem::Held(_)) => {
                 unreachable!("only local items are taken")
             }
         }
     }
 
-    /// The core has answered the request with `xid`: when it came, its operation, and its record if it is a read. `None`
-    /// if that request is not the next one.
+    /// The core has answered the request with `xid`: when it came, its operation, and its record if it is a
+    /// read. `None` if that request is not the next one.
     pub(super) fn pop_sent(&mut self, answered: i32) -> Option<(Instant, i32, Option<Bytes>)> {
         let is_answered = |item: &FifoItem| match item {
-            FifoItem::Sent { xid, .. } | FifoItem::Passed(EarlierRead { xid, .. }) => *xid == answered,
+            FifoItem::Sent { xid, .. } | FifoItem::Carried(EarlierRead { xid, .. }) => *xid == answered,
             FifoItem::Held(_) | FifoItem::Local(_) => false,
         };
         match self.pop_if(is_answered)? {
             (since, FifoItem::Sent { op, .. }) => Some((since, op, None)),
-            (since, FifoItem::Passed(read)) => Some((since, read.op, Some(read.body))),
+            (since, FifoItem::Carried(read)) => Some((since, read.op, Some(read.body))),
             (_, FifoItem::Held(_) | FifoItem::Local(_)) => unreachable!("only sent items are taken"),
         }
     }
 
-    /// Calls `send` for every held write that `gate` lets pass, by when it came and its operation. Each read before it
-    /// must be answered, or `passes` must give its bytes of data. True if a write was refused, which makes it a read that fails.
+    /// Calls `send` for every held write that `gate` lets pass, by when it came and its operation. Each read
+    /// before it must be answered, or `carry` must give its bytes of data. True if a write was refused, which
+    /// makes it a read that fails.
     pub(super) fn release(
         &mut self,
-        mut passes: impl FnMut(PlainRead<'_>) -> Option<usize>,
+        mut carry: impl FnMut(PlainRead<'_>) -> Option<usize>,
         mut gate: impl FnMut(Instant, i32) -> WriteGate,
         mut send: impl FnMut(ClientRequest),
     ) -> bool {
         while self.held > 0 {
-            let Some((at, passed)) = self.next_write(&mut passes) else { break };
+            let Some((at, carried_bytes)) = self.next_write(&mut carry) else { break };
             let (received, item) = &mut self.items[at];
             let FifoItem::Held(ClientRequest { xid, op, .. }) = *item else {
                 unreachable!("a write is next")
             };
+
             match gate(received.at, op) {
                 WriteGate::Wait => {
-                    self.read_stays = true;
+                    self.waits_for_answers = true;
                     break;
                 }
                 WriteGate::Refuse => {
@@ -285,8 +292,8 @@ impl Fifo {
                     return true;
                 }
                 WriteGate::Send => {
-                    self.passed += passed;
-                    send(self.take_write(at, FifoItem::Sent { xid, op, passed }));
+                    self.carried_bytes += carried_bytes;
+                    send(self.take_write(at, FifoItem::Sent { xid, op, carried_bytes }));
                 }
             }
         }
@@ -296,36 +303,42 @@ impl Fifo {
     /// The place of the first held write and what its reads count, unless it has to wait for a read.
     fn next_write(
         &mut self,
-        passes: &mut impl FnMut(PlainRead<'_>) -> Option<usize>,
+        carry: &mut impl FnMut(PlainRead<'_>) -> Option<usize>,
     ) -> Option<(usize, usize)> {
         // A sync has no transaction whose application could trigger the reads.
-        let follows_write = self.gone.checked_sub(1).is_some_and(
+        let follows_write = self.sent_prefix.checked_sub(1).is_some_and(
             |last| matches!(self.items[last], (_, FifoItem::Sent { op, .. }) if op != OpCode::Sync as i32),
         );
-        let (mut ids, mut passed) = (None, 0);
-        for (at, (_, item)) in (self.gone..).zip(self.items.range(self.gone..)) {
+
+        let (mut ids, mut carried_bytes) = (None, 0);
+        for (at, (_, item)) in (self.sent_prefix..).zip(self.items.range(self.sent_prefix..)) {
             match item {
                 FifoItem::Local(FifoStep::Read(read)) => {
-                    let plain = read.body.as_ref().ok().filter(|_| follows_write && !self.read_stays);
-                    let plain = plain.and_then(|body| PlainRead::parse(read.op as i32, body));
-                    let Some(bytes) = plain.and_then(&mut *passes) else { break };
-                    passed += PASSED_LEAST + bytes;
-                    if self.passed + passed > PASSED_MAX {
+                    if !follows_write || self.waits_for_answers {
+                        break;
+                    }
+                    let plain =
+                        read.body.as_ref().ok().and_then(|body| PlainRead::parse(read.op as i32, body));
+                    let Some(bytes) = plain.and_then(&mut *carry) else { break };
+                    carried_bytes += CARRIED_LEAST + bytes;
+                    if self.carried_bytes + carried_bytes > CARRIED_MAX {
                         break;
                     }
                     ids.get_or_insert(&read.ids);
                 }
                 FifoItem::Held(write) => {
+                    // The core answers carried reads when it applies the write, and with the identities of
+                    // the write.
                     let has_txn = ![OpCode::Sync as i32, OpCode::CloseSession as i32].contains(&write.op);
                     if ids.is_some_and(|ids| !has_txn || !Arc::ptr_eq(ids, &write.auth)) {
                         break;
                     }
-                    return Some((at, passed));
+                    return Some((at, carried_bytes));
                 }
-                FifoItem::Local(_) | FifoItem::Sent { .. } | FifoItem::Passed(_) => {}
+                FifoItem::Local(_) | FifoItem::Sent { .. } | FifoItem::Carried(_) => {}
             }
         }
-        self.read_stays = true;
+        self.waits_for_answers = true;
         None
     }
 
@@ -334,17 +347,19 @@ impl Fifo {
         let FifoItem::Held(mut request) = std::mem::replace(&mut self.items[at].1, sent) else {
             unreachable!("a write is next")
         };
-        request.reads.reserve_exact(at - self.gone);
-        for (_, item) in self.items.range_mut(self.gone..at) {
+
+        request.reads.reserve_exact(at - self.sent_prefix);
+        for (_, item) in self.items.range_mut(self.sent_prefix..at) {
             if let FifoItem::Local(FifoStep::Read(QueuedRead { xid, op, body: Ok(body), .. })) = item {
                 let read = EarlierRead { xid: *xid, op: *op as i32, body: std::mem::take(body) };
                 request.reads.push(read.clone());
-                *item = FifoItem::Passed(read);
+                *item = FifoItem::Carried(read);
             }
         }
+
         self.reads -= request.reads.len();
         (self.held, self.sent) = (self.held - 1, self.sent + 1);
-        (self.gone, self.read_stays) = (at + 1, false);
+        (self.sent_prefix, self.waits_for_answers) = (at + 1, false);
         request
     }
 }

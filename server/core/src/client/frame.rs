@@ -23,9 +23,9 @@ pub fn is_four_letter_word(first: &[u8; 4]) -> Option<&'static str> {
     FOUR_LETTER_WORDS.into_iter().find(|word| word.as_bytes() == first)
 }
 
-/// Takes the next packet out of `input`, without its length; `None` if it is not complete yet. The reader of the socket
-/// allocates memory as bytes come: thousands of clients that announce a megabyte and send nothing must not use a
-/// megabyte each. The packet has `uncounted` bytes more than its length says.
+/// Takes the next packet out of `input`, without its length; `None` if it is not complete yet. The reader of
+/// the socket allocates memory as bytes come: thousands of clients that announce a megabyte and send nothing
+/// must not use a megabyte each. The packet has `uncounted` bytes more than its length says.
 pub(super) fn take_frame(
     input: &mut BytesMut,
     limit: usize,
@@ -36,10 +36,12 @@ pub(super) fn take_frame(
     let Some(len) = usize::try_from(length).ok().filter(|len| *len <= limit) else {
         return Err(CloseReason::BadLength { len: length, limit });
     };
+
     let len = len + uncounted;
     if input.len() < LENGTH + len {
         return Ok(None);
     }
+
     input.advance(LENGTH);
     let frame = input.split_to(len).freeze();
     if len >= OWN_BUFFER && input.len() < OWN_BUFFER {
@@ -49,13 +51,14 @@ pub(super) fn take_frame(
     Ok(Some(frame))
 }
 
-/// Reads the record of a request. One that cannot be read is answered with an error, and the connection stays open.
+/// Reads the record of a request. One that cannot be read is answered with an error, and the connection stays
+/// open.
 pub(super) fn decode(op: OpCode, body: Bytes) -> Result<Request, ErrorCode> {
     Request::decode(op, &mut Reader::new(body)).map_err(|_| ErrorCode::MarshallingError)
 }
 
 /// The length of the first packet in `input`, if it is within `limit`, and how many of its bytes are there.
-pub(super) fn announced(input: &[u8], limit: usize) -> Option<(usize, usize)> {
+pub(super) fn announced_len(input: &[u8], limit: usize) -> Option<(usize, usize)> {
     let (length, arrived) = input.split_first_chunk::<LENGTH>()?;
     usize::try_from(i32::from_be_bytes(*length))
         .ok()
@@ -74,9 +77,10 @@ pub(super) struct PeekedRequest<'a> {
 }
 
 impl<'a> PeekedRequest<'a> {
-    /// Moves `input` behind the request. `None` if that is incomplete, longer than `limit`, or too short for a header.
+    /// Moves `input` behind the request. `None` if that is incomplete, longer than `limit`, or too short for
+    /// a header.
     pub(super) fn next(input: &mut &'a [u8], xids: Xids, limit: usize) -> Option<Self> {
-        let (len, _) = announced(input, limit)?;
+        let (len, _) = announced_len(input, limit)?;
         let (frame, later) = input[LENGTH..].split_at_checked(len)?;
         let (mut xid, rest) = frame.split_at_checked(4 + xids.extra())?;
         let (op, body) = rest.split_first_chunk()?;

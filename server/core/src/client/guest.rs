@@ -1,5 +1,4 @@
-//! Which application a connection counts for. A *guest* is a connection with another login of a chroot's ACL than the
-//! application's own. It counts for the application from its first request in that chroot on.
+//! Which application a connection counts for: see [`TenantMembership`].
 
 use std::sync::Arc;
 
@@ -8,22 +7,26 @@ use zk_jute::records::Id;
 use super::{Tenant, Tenants};
 
 #[derive(PartialEq, Eq, Default, Debug)]
-enum MembershipState {
+enum GuestState {
     #[default]
-    No,
-    /// It has used none of the chroots that list it. A limit of sessions applies to it only if they did so at its login.
+    NoGuest,
+    /// It has used none of the chroots that list it. A limit of sessions applies to it only if they did so at
+    /// its login.
     Listed { since_login: bool },
     /// It counts for this chroot.
-    At(Arc<str>),
+    InChroot(Arc<str>),
 }
 
+/// A connection counts for the application whose password it has. A *guest* has another login that the ACL of
+/// a chroot lists. It counts for that application only from its first request in the chroot on. So an
+/// application cannot slow the clients of another by listing their login.
 #[derive(Default, Debug)]
-pub(super) struct TenantMembership(MembershipState);
+pub(super) struct TenantMembership(GuestState);
 
 impl TenantMembership {
     /// True if the next request may make it count for an application.
     pub(super) const fn is_listed(&self) -> bool {
-        matches!(self.0, MembershipState::Listed { .. })
+        matches!(self.0, GuestState::Listed { .. })
     }
 
     /// The application of a connection with `ids`. Call it after a login, a visit or a change of `tenants`.
@@ -31,26 +34,28 @@ impl TenantMembership {
         let hosting = |path: &str| tenants.host(ids, |chroot| chroot == path);
         let tenant = tenants
             .of(ids)
-            .or_else(|| if let MembershipState::At(path) = &self.0 { hosting(path) } else { None });
+            .or_else(|| if let GuestState::InChroot(path) = &self.0 { hosting(path) } else { None });
+
         match &tenant {
-            Some(_) if matches!(self.0, MembershipState::At(_)) => {}
+            Some(_) if matches!(self.0, GuestState::InChroot(_)) => {}
             None if tenants.host(ids, |_| true).is_some() => {
-                let since_login = has_logged_in || self.0 == MembershipState::Listed { since_login: true };
-                self.0 = MembershipState::Listed { since_login };
+                let since_login = has_logged_in || self.0 == GuestState::Listed { since_login: true };
+                self.0 = GuestState::Listed { since_login };
             }
-            _ => self.0 = MembershipState::No,
+            _ => self.0 = GuestState::NoGuest,
         }
         tenant
     }
 
-    /// Enters the chroot that contains `path`, if one lists this guest. Then returns whether it was listed at its login.
+    /// Enters the chroot that contains `path`, if one lists this guest. Then returns whether it was listed at
+    /// its login.
     pub(super) fn visit(&mut self, tenants: &Tenants, ids: &[Id], path: &[u8]) -> Option<bool> {
-        let MembershipState::Listed { since_login } = self.0 else { return None };
+        let GuestState::Listed { since_login } = self.0 else { return None };
         let is_inside = |chroot: &str| {
             path.strip_prefix(chroot.as_bytes())
                 .is_some_and(|rest| rest.first().is_none_or(|next| *next == b'/'))
         };
-        self.0 = MembershipState::At(tenants.host(ids, is_inside)?.name.clone());
+        self.0 = GuestState::InChroot(tenants.host(ids, is_inside)?.name.clone());
         Some(since_login)
     }
 }

@@ -1,5 +1,9 @@
-//! From the connect request to the session (upstream `ZooKeeperServer.processConnectRequest`, `reopenSession`,
-//! `finishSessionInit`).
+//! From the connect request to the session (upstream `ZooKeeperServer.processConnectRequest`,
+//! `reopenSession`, `finishSessionInit`).
+//!
+//! A connect request waits while the connection lacks its [lease](super::lease). The core is asked for the
+//! session only if the client has seen no later zxid than this member has. To resume a session, the client
+//! must have its password.
 
 use bytes::Bytes;
 use zk_jute::keeper::Xids;
@@ -37,12 +41,14 @@ impl ClientConn {
                 if marker == MARKER[..] || marker == MOVE_MARKER[..] {
                     self.mobility = Mobility::of_proxy(self.shared.interruptions());
                 }
+
                 let timeout_ms = self.config.negotiate(request.timeout_ms);
                 self.session.requested(&request, timeout_ms);
                 if marker == MOVE_MARKER[..] && timeout_ms != request.timeout_ms {
                     self.respond(timeout_ms, SessionId(0), NO_PASSWORD, request.read_only);
                     return self.close(CloseReason::OtherTimeout(SessionId(request.session_id)));
                 }
+
                 self.session.wait_for_lease(request);
                 self.check_lease(now);
                 self.connect_if_due(now);
@@ -72,17 +78,20 @@ impl ClientConn {
             Service::ReadOnly => self.session.restrict_to_reads(),
             Service::Everything | Service::Parking => {}
         }
+
         self.take_tokens(now, request.session_id != 0)?;
         self.stats.connect_requested(request.session_id != 0);
         if self.session.is_read_only() && request.read_only != Some(true) {
             return Err(CloseReason::NotReadOnlyClient);
         }
+
         let (seen, ours) = (Zxid(request.last_zxid_seen), self.shared.tree.read().last_processed());
         if seen > ours {
-            // The client has seen a later state than this server has, and must not see an older one. It has to connect
-            // to a server that is as far.
+            // The client has seen a later state than this server has, and must not see an older one. It has
+            // to connect to a server that is as far.
             return Err(CloseReason::ZxidAhead { seen, ours });
         }
+
         let timeout_ms = self.session.timeout_ms();
         let command = match self.session.claimed() {
             None => ClientCommand::CreateSession { timeout_ms },
@@ -94,6 +103,7 @@ impl ClientConn {
                 return Err(CloseReason::WrongPassword(session));
             }
         };
+
         self.session.ask_core(request.read_only, now.mono);
         self.commands.push(command);
         if self.mobility.is_movable() && !self.session.is_read_only() {
@@ -113,6 +123,7 @@ impl ClientConn {
             (false, true) => weights.local,
             (false, false) => weights.global,
         };
+
         let (taken, missing) = throttle.take(cost, now.mono);
         if !taken {
             return Err(CloseReason::Throttled);
@@ -122,15 +133,20 @@ impl ClientConn {
     }
 
     pub(super) fn on_established(&mut self, now: Now, session: SessionId, timeout_ms: i32) {
-        let Some(Connecting { read_only, asked }) = self.session.establish(session, timeout_ms) else {
+        let Some(Connecting { read_only, new_session_asked_at }) =
+            self.session.establish(session, timeout_ms)
+        else {
             return self.close(CloseReason::Internal(format!("session {session} established twice")));
         };
         self.liveness = Liveness::since(now.mono);
-        // A new session is a transaction, answered as such; one that is resumed is not (upstream `revalidateSession`).
-        if let Some(asked) = asked {
+
+        // A new session is a transaction, answered as such; one that is resumed is not (upstream
+        // `revalidateSession`).
+        if let Some(asked) = new_session_asked_at {
             let zxid = self.shared.tree.read().last_processed();
             self.stats.answered(OpCode::CreateSession as i32, 0, zxid.0, asked, now);
         }
+
         self.confirm_resumption();
         let password = Bytes::copy_from_slice(&self.config.passwords.give(session));
         self.respond(timeout_ms, session, password, read_only);
@@ -157,6 +173,7 @@ impl ClientConn {
             // A client that did not send the byte does not expect it either (ZOOKEEPER-4814).
             read_only: read_only.map(|_| self.session.is_read_only()),
         };
+
         if self.session.is_read_only() {
             self.mobility = Mobility::default();
         }

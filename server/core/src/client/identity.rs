@@ -10,9 +10,9 @@ use crate::config::Rules;
 use crate::pipeline::auth::{AuthRefusal, ip_id, suffices};
 use crate::sasl::SaslServer;
 
-/// Identities of one connection. They are sent with every write, so their bytes are limited too: a hundred identities
-/// of a megabyte each would make a packet that no leader reads, and every follower that forwards it would lose its
-/// link.
+/// Identities of one connection. They are sent with every write, so their bytes are limited too: a hundred
+/// identities of a megabyte each would make a packet that no leader reads, and every follower that forwards
+/// it would lose its link.
 const MAX_IDS: usize = 256;
 /// Bytes of all identities of one connection, 256 of them at most.
 const MAX_ID_BYTES: usize = 64 << 10;
@@ -70,6 +70,7 @@ impl Identity {
                 ids.push(id);
             }
         }
+
         let bytes: usize = ids.iter().map(Id::text_len).sum();
         if ids.len() > MAX_IDS || bytes > MAX_ID_BYTES {
             return Err(AuthRefusal::Failed);
@@ -78,7 +79,8 @@ impl Identity {
         Ok(())
     }
 
-    /// The passwords of the client now fit the chroots at `paths`. False if it has lost one, and cannot stay without it.
+    /// The passwords of the client now fit the chroots at `paths`. False if it has lost one, and cannot stay
+    /// without it.
     pub(super) fn enter_chroots(&mut self, paths: Vec<String>, rules: &Rules) -> bool {
         let has_lost_one = self.chroot_logins.iter().any(|path| !paths.contains(path));
         self.chroot_logins = paths;
@@ -86,6 +88,7 @@ impl Identity {
         if has_lost_one && (!self.is_admitted(rules) || self.chroots.0.is_some()) {
             return false;
         }
+
         let is_super = self.ids.iter().any(|id| &*id.scheme == "super");
         let is_confined = rules.enforce_chroots && !self.chroot_logins.is_empty() && !is_super;
         self.chroots = Chroots(is_confined.then(|| self.chroot_logins[..].into()));

@@ -1,9 +1,9 @@
 //! The messages from the core to one connection.
 //!
-//! The core pushes while it holds the tree's write lock. So a connection that has read the tree at zxid z finds every
-//! message of a transaction up to z already here. That is why a watch event comes before the reply that saw its change.
-//! The other half is [`Inbox::take_seen`]: an event after z must wait until that reply is written, because the reply is
-//! what tells the client that it watches at all.
+//! The core pushes while it holds the tree's write lock. So a connection that has read the tree at zxid z
+//! finds every message of a transaction up to z already here. That is why a watch event comes before the
+//! reply that saw its change. The other half is [`Inbox::take_seen`]: an event after z must wait until that
+//! reply is written, because the reply is what tells the client that it watches at all.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -21,8 +21,8 @@ const OVERFLOWED: usize = usize::MAX;
 /// Messages that an empty queue keeps capacity for.
 const KEPT_CAPACITY: usize = 128;
 
-/// A queue of [`ClientMessage`]s from the core to one connection. Bound: the outstanding requests for replies, and the
-/// [`Backlog`] for events.
+/// A queue of [`ClientMessage`]s from the core to one connection. Bound: the outstanding requests for
+/// replies, and the [`Backlog`] for events.
 #[derive(Debug, Default)]
 pub struct Inbox {
     state: Mutex<InboxState>,
@@ -35,7 +35,8 @@ struct InboxState {
     messages: VecDeque<ClientMessage>,
     /// No more messages are accepted.
     closed: bool,
-    /// Bytes of the waiting events: those that `charge` counts, and those of bursts, which count for themselves.
+    /// Bytes of the waiting events: those that `charge` counts, and those of bursts, which count for
+    /// themselves.
     own: usize,
     shared: usize,
     charge: BacklogCharge,
@@ -56,17 +57,20 @@ impl Inbox {
         }
     }
 
-    /// Adds a message; true if the connection has to be woken, because it may not know of any. Call it before the
-    /// tree's write lock is released.
+    /// Adds a message; true if the connection has to be woken, because it may not know of any. Call it before
+    /// the tree's write lock is released.
     pub fn push(&self, message: ClientMessage) -> bool {
         let mut state = self.state.lock();
         if state.closed {
             return false;
         }
+
         let (own, shared) = bytes_of(&message);
-        if own > 0 {
+        let has_events = own > 0;
+        if has_events {
             if state.charge.backlog().excludes(state.own + state.shared) {
-                // The connection ends without another reply. With `setWatches`, the client then learns what it missed.
+                // The connection ends without another reply. With `setWatches`, the client then learns what
+                // it missed.
                 state.close();
                 self.len.store(OVERFLOWED, Ordering::Release);
                 return true;
@@ -75,6 +79,7 @@ impl Inbox {
             (state.own, state.shared) = (own, state.shared + shared);
             state.charge.set(own);
         }
+
         state.messages.push_back(message);
         self.len.store(state.messages.len(), Ordering::Release);
         state.messages.len() == 1
@@ -114,10 +119,12 @@ impl Inbox {
     pub(super) fn take_if(&self, wanted: impl Fn(&ClientMessage) -> bool) -> Option<ClientMessage> {
         let mut state = self.state.lock();
         let message = state.messages.pop_front_if(|message| wanted(message))?;
+
         let (own, shared) = bytes_of(&message);
         let own = state.own - own;
         (state.own, state.shared) = (own, state.shared - shared);
         state.charge.set(own);
+
         if state.messages.is_empty() && state.messages.capacity() > 8 * KEPT_CAPACITY {
             state.messages.shrink_to(KEPT_CAPACITY);
         }
@@ -126,7 +133,8 @@ impl Inbox {
     }
 }
 
-/// The bytes of events that only this connection holds, and those that it shares. A queue is up to twice its length.
+/// The bytes of events that only this connection holds, and those that it shares. A queue is up to twice its
+/// length.
 fn bytes_of(message: &ClientMessage) -> (usize, usize) {
     let (own, shared) = match message {
         ClientMessage::Event { event, .. } => (event.path.len(), 0),

@@ -2,9 +2,9 @@
 
 use crate::time::Instant;
 
-/// An active session is reported to the core this many times a timeout, so it looks older than it is by an eighth of
-/// the timeout at most. A fixed interval would be too long for a short timeout (seed 38275: 100 ms of 300 ms, and two
-/// hops of PINGs behind an observer master used up the rest).
+/// An active session is reported to the core this many times a timeout, so it looks older than it is by an
+/// eighth of the timeout at most. A fixed interval would be too long for a short timeout. For example, an
+/// interval of 100 ms and two hops of PINGs behind an observer master can use up 300 ms.
 const TOUCHES_PER_TIMEOUT: u64 = 8;
 /// While a client waits for the server, its session is renewed this many times a timeout.
 const KEEP_ALIVES_PER_TIMEOUT: u64 = 4;

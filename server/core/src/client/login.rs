@@ -1,5 +1,5 @@
-//! Whom the server admits and how it refuses a client, and the identities that do not come in `auth` packets: those of the
-//! connection itself, and SASL (upstream `ZooKeeperServer.processSasl`).
+//! Whom the server admits and how it refuses a client, and the identities that do not come in `auth` packets:
+//! those of the connection itself, and SASL (upstream `ZooKeeperServer.processSasl`).
 
 use bytes::Bytes;
 use zk_jute::records::Id;
@@ -8,7 +8,7 @@ use zk_jute::{ErrorCode, OpCode, Writer, Zxid};
 
 use super::fifo::{ReadyReply, ReceivedRequest};
 use super::frame::decode;
-use super::requests::ready;
+use super::requests::empty_reply;
 use super::{ClientConn, CloseReason};
 use crate::input::ClientCommand;
 use crate::pipeline::auth::{AuthRefusal, CHROOT_SCHEME, sasl_ids};
@@ -35,16 +35,19 @@ impl ClientConn {
         self.identity.is_admitted(&self.config.rules)
     }
 
-    /// Any client can claim a `digest` identity, so only one that a record has counts. Call it after a login or a change of the records.
+    /// Any client can claim a `digest` identity, so only one that a record has counts. Call it after a login
+    /// or a change of the records.
     pub(super) fn check_chroot_login(&mut self) {
         if !self.accepts_chroot_logins() || self.identity.digests().next().is_none() {
             return;
         }
+
         let tree = self.shared.tree.read().clone();
         // The member may have released its tree.
         if self.shared.service() == Service::Nothing || tree.last_processed() == Zxid::ZERO {
             return;
         }
+
         let paths = self.identity.digests().flat_map(|id| (self.config.chroots_of)(&tree, id)).collect();
         let was_admitted = self.is_admitted();
         if !self.identity.enter_chroots(paths, &self.config.rules) {
@@ -55,23 +58,22 @@ impl ClientConn {
         }
     }
 
+    /// The reason for which a client that is not admitted is refused.
     pub(super) fn missing_login(&self) -> CloseReason {
-        let user = self
-            .identity
-            .digests()
-            .next()
-            .filter(|_| self.accepts_chroot_logins())
-            .and_then(|id| id.split(':').next());
-        user.map_or(CloseReason::AuthRequired, |user| {
-            CloseReason::PasswordRefused(user.chars().take(USER_MAX).collect())
-        })
+        if !self.accepts_chroot_logins() {
+            return CloseReason::AuthRequired;
+        }
+        match self.identity.digests().next().and_then(|id| id.split(':').next()) {
+            Some(user) => CloseReason::PasswordRefused(user.chars().take(USER_MAX).collect()),
+            None => CloseReason::AuthRequired,
+        }
     }
 
-    /// Each refusal of a client comes here. The client gets no more events, and this connection renews its session no more. The
-    /// connection ends after `last`.
+    /// Each refusal of a client comes here. The client gets no more events, and this connection renews its
+    /// session no more. The connection ends after `last`.
     ///
-    /// The session then expires, so the client hears of the refusal before it loses its locks. A stranger who resumes the session of
-    /// another client does not end it.
+    /// The session then expires, so the client hears of the refusal before it loses its locks. A stranger who
+    /// resumes the session of another client does not end it.
     pub(super) fn refuse(&mut self, reason: CloseReason, last: Option<(ReceivedRequest, ReadyReply)>) {
         self.ending.refuse(reason.clone());
         match last {
@@ -87,14 +89,16 @@ impl ClientConn {
     }
 
     pub(super) fn renew_session(&mut self) {
-        if let Some(session) =
-            self.session().filter(|_| self.is_admitted() && self.ending.refusal().is_none())
+        if let Some(session) = self.session()
+            && self.is_admitted()
+            && self.ending.refusal().is_none()
         {
             self.commands.push(ClientCommand::Touch { session, timeout_ms: self.session.timeout_ms() });
         }
     }
 
-    /// Call it when the client may have become admitted: see [`crate::session::SessionTracker::resume_before_login`].
+    /// Call it when the client may have become admitted: see
+    /// [`crate::session::SessionTracker::resume_before_login`].
     pub(super) fn confirm_resumption(&mut self) {
         if !self.config.rules.required_schemes.is_empty() {
             self.renew_session();
@@ -105,7 +109,8 @@ impl ClientConn {
         self.config.rules.required_schemes.iter().any(|scheme| &**scheme == CHROOT_SCHEME)
     }
 
-    /// Call it after a `digest` login. This member may not have the record of a new password yet, so later requests wait for a `sync`.
+    /// Call it after a `digest` login. This member may not have the record of a new password yet, so later
+    /// requests wait for a `sync`.
     pub(super) fn catch_up_for_login(&mut self) {
         if self.accepts_chroot_logins() && !self.is_admitted() && !self.session.is_read_only() {
             self.flow.wait_for_login();
@@ -127,9 +132,11 @@ impl ClientConn {
         let token = match decode(OpCode::Sasl, body) {
             Ok(Request::Sasl { token }) => token,
             Ok(_) => unreachable!("the operation decides the record"),
-            Err(code) => return self.answer(received, ready(xid, op, 0, code)),
+            Err(code) => return self.answer(received, empty_reply(xid, op, 0, code)),
         };
-        // As upstream, a server without SASL answers every token with an empty one, and the connection stays open.
+
+        // As upstream, a server without SASL answers every token with an empty one, and the connection stays
+        // open.
         let Some(server) = self.identity.sasl() else { return self.answer_token(received, xid, None) };
         match server.evaluate(&token) {
             Ok(SaslAnswer::Challenge(challenge)) => self.answer_token(received, xid, Some(&challenge)),
@@ -147,13 +154,14 @@ impl ClientConn {
         if rules.allow_sasl_failed && !required {
             return self.answer_token(received, xid, None);
         }
+
         let code = if required { ErrorCode::SessionClosedRequireAuth } else { ErrorCode::AuthFailed };
-        let reply = ReadyReply { body: token_of(None), ..ready(xid, OpCode::Sasl as i32, 0, code) };
+        let reply = ReadyReply { body: token_of(None), ..empty_reply(xid, OpCode::Sasl as i32, 0, code) };
         self.refuse(CloseReason::AuthFailed(format!("sasl: {why}")), Some((received, reply)));
     }
 
     fn answer_token(&mut self, received: ReceivedRequest, xid: i32, token: Option<&[u8]>) {
-        let reply = ready(xid, OpCode::Sasl as i32, 0, ErrorCode::Ok);
+        let reply = empty_reply(xid, OpCode::Sasl as i32, 0, ErrorCode::Ok);
         self.answer(received, ReadyReply { body: token_of(token), ..reply });
     }
 }

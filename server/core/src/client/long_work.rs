@@ -1,4 +1,5 @@
-//! Work of a connection that is too long for a thread that serves sockets. The connection answers pings meanwhile.
+//! Work of a connection that is too long for a thread that serves sockets. The connection answers pings
+//! meanwhile.
 
 use std::sync::{Arc, Weak};
 use std::task::Waker;
@@ -26,7 +27,8 @@ enum NextRead {
     Unseen,
     /// It is long, and waits for memory. Its cost takes long to find, too.
     Weighed(ReadCost),
-    /// Another thread has it. Events stay in the inbox meanwhile, because only its zxid tells which of them come first.
+    /// Another thread has it. Events stay in the inbox meanwhile, because only its zxid tells which of them
+    /// come first.
     Away(Arc<Mutex<LongRead>>),
 }
 
@@ -43,7 +45,7 @@ impl LongReads {
     }
 
     pub(super) fn is_running(&self) -> bool {
-        matches!(&self.next, NextRead::Away(read) if read.lock().found.is_none())
+        matches!(&self.next, NextRead::Away(read) if read.lock().result.is_none())
     }
 
     pub(super) fn keep_cost(&mut self, cost: ReadCost) {
@@ -56,15 +58,15 @@ impl LongReads {
 
     /// The result belongs into a [`LongWork`].
     pub(super) fn send(&mut self, read: QueuedRead) -> Weak<Mutex<LongRead>> {
-        let read = Arc::new(Mutex::new(LongRead { asked: Some(read), found: None }));
+        let read = Arc::new(Mutex::new(LongRead { request: Some(read), result: None }));
         let sent = Arc::downgrade(&read);
         self.next = NextRead::Away(read);
         sent
     }
 
-    pub(super) fn take_found(&mut self) -> Option<FinishedRead> {
+    pub(super) fn take_result(&mut self) -> Option<FinishedRead> {
         if let NextRead::Away(read) = std::mem::take(&mut self.next) {
-            read.lock().found.take()
+            read.lock().result.take()
         } else {
             None
         }
@@ -99,11 +101,12 @@ impl ReadCaller {
         let sees_client_addresses = rules.announce_client_addresses && !self.is_proxy;
         let context =
             ReadContext { conn: self.conn, session: self.session, ids: &ids, rules, sees_client_addresses };
-        let found = body.and_then(|body| {
+        let result = body.and_then(|body| {
             self.chroots.check(op, &body).map_err(|(_, code)| code)?;
             if op.is_keepers() {
                 return Ok((process_keeper_read(shared, context, op, body), None));
             }
+
             let mut request = decode(op, body)?;
             self.chroots.drop_foreign_watches(&mut request);
             let reply = process_read(shared, context, &request);
@@ -115,15 +118,15 @@ impl ReadCaller {
                 _ => Ok((reply, None)),
             }
         });
-        found.unwrap_or_else(|code| (ReadReply::without_tree(shared, Err(code)), None))
+        result.unwrap_or_else(|code| (ReadReply::without_tree(shared, Err(code)), None))
     }
 }
 
 /// A long read. Its connection owns it, so its memory ends with the connection.
 #[derive(Debug)]
 pub(super) struct LongRead {
-    asked: Option<QueuedRead>,
-    found: Option<FinishedRead>,
+    request: Option<QueuedRead>,
+    result: Option<FinishedRead>,
 }
 
 /// Carries out a long read. If the connection has ended, it removes its watches.
@@ -139,10 +142,12 @@ pub struct LongWork {
 impl LongWork {
     /// Wakes the connection at the end.
     pub fn run(self) {
-        let asked = self.read.upgrade().and_then(|read| read.lock().asked.take());
-        let found = asked.map(|read| self.caller.read(&self.shared, &self.config, read));
+        let request = self.read.upgrade().and_then(|read| read.lock().request.take());
+        let result = request.map(|read| self.caller.read(&self.shared, &self.config, read));
+
+        // The connection may have ended during the read, which may have set watches since.
         match self.read.upgrade() {
-            Some(read) => read.lock().found = found,
+            Some(read) => read.lock().result = result,
             None => remove_conn(&self.shared.watches, self.caller.conn),
         }
         self.waker.wake();

@@ -35,8 +35,13 @@ impl Meter {
 
     pub(super) fn count(&mut self, op: i32, body: &[u8], bytes: usize) {
         let round = &mut self.round;
-        *if has_transaction(op) { &mut round.writes } else { &mut round.reads } += 1;
+        if has_transaction(op) {
+            round.writes += 1;
+        } else {
+            round.reads += 1;
+        }
         round.bytes_in += bytes as u64;
+
         // Knuth's generator. A fixed interval would always hit the same request of a repeated sequence.
         self.random =
             self.random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);

@@ -1,13 +1,13 @@
 //! One client connection without its socket (upstream `NIOServerCnxn`, `ServerCnxn`, and the parts of
 //! `ZooKeeperServer` and `FinalRequestProcessor` that serve one connection).
 //!
-//! The socket task and the simulator drive the same [`ClientConn`]: bytes and [`Inbox`] messages go in, bytes and
-//! [`crate::input::ClientCommand`]s come out. It keeps two orders that clients rely on:
+//! The socket task and the simulator drive the same [`ClientConn`]: bytes and [`Inbox`] messages go in, bytes
+//! and [`crate::input::ClientCommand`]s come out. It keeps two orders that clients rely on:
 //! - replies come in the order of the requests, and a request is carried out after those before it;
 //! - a watch event comes before any reply that saw its change and after any that did not.
 //!
-//! Reads run here, on the shared tree, as soon as this connection's earlier writes are answered. Only a plain read
-//! between two open writes goes to the core, and a long one to another thread.
+//! Reads run here, on the shared tree, as soon as this connection's earlier writes are answered. Only a plain
+//! read between two open writes goes to the core, and a long one to another thread.
 //!
 //! The other modules of the crate do not import this folder.
 

@@ -1,4 +1,9 @@
-//! The member's part when a proxy moves a session: the session handoff on the old connection, and the watches of the new one.
+//! The member's part when a proxy moves a session: the session handoff on the old connection, and the watches
+//! of the new one.
+//!
+//! The old connection sends a handoff only when none of its writes can still happen, and after all events up
+//! to the zxid in the handoff. Otherwise it closes as any other connection does. The new connection delivers
+//! the events since that zxid, or answers with an error.
 
 use bytes::Bytes;
 use zk_jute::proxy::{RESUME_WATCHES, SessionHandoff, Watch};
@@ -22,8 +27,8 @@ const WATCH_LEAST: usize = 6;
 const ONCE_FOR_DATA: u8 = 1;
 
 impl ClientConn {
-    /// Ends the connection so that its client goes to another member. A proxy gets a session handoff, once no write of the
-    /// connection is open. Call [`Self::drive`] next.
+    /// Ends the connection so that its client goes to another member. A proxy gets a session handoff, once no
+    /// write of the connection is open. Call [`Self::drive`] next.
     pub fn send_away(&mut self, now: Now, reason: CloseReason) {
         if !self.mobility.is_movable() || !self.session.is_established() || self.ending.refusal().is_some() {
             return self.close(reason);
@@ -44,7 +49,11 @@ impl ClientConn {
     }
 
     pub(super) fn departure_deadline(&self) -> Option<Instant> {
-        self.mobility.waits_until().filter(|_| !self.output_full() && !self.long_reads.is_away())
+        // The departure could take no step then.
+        if self.output_full() || self.long_reads.is_away() {
+            return None;
+        }
+        self.mobility.waits_until()
     }
 
     /// Takes the next steps of a departure, as far as the output has room.
@@ -56,23 +65,29 @@ impl ClientConn {
         {
             return;
         }
-        if self.mobility.listed().is_none() {
+
+        // Wait for the open writes, and then list the watches. A write that is still open rules out a
+        // handoff, because the proxy could not tell whether it has happened.
+        if self.mobility.listed_watches().is_none() {
             let has_open_write = self.fifo.sent() > 0 && !self.mobility.is_released();
             if has_open_write && self.mobility.waits_until().is_some_and(|until| now.mono < until) {
                 return;
             }
-            let watches = (!has_open_write).then(|| self.list_watches()).flatten();
-            if let Some(reason) = self.mobility.pack(watches) {
+            let watches = if has_open_write { None } else { self.list_watches() };
+            if let Some(reason) = self.mobility.keep_watches_or_cancel(watches) {
                 return self.close(reason);
             }
         }
-        let Some((zxid, watches)) = self.mobility.listed() else { return };
+
+        // The events up to the zxid of the list precede the handoff.
+        let Some((zxid, watches)) = self.mobility.listed_watches() else { return };
         let watches = watches.clone();
         while !self.output_full()
             && let Some(message) = self.inbox.take_seen(zxid)
         {
             self.on_message(now, message);
         }
+
         self.check_overflow();
         if self.closing().is_none() && !self.output_full() {
             self.send_handoff(now, zxid, watches);
@@ -84,6 +99,7 @@ impl ClientConn {
         let most = self.config.rules.max_buffer.saturating_sub(REQUEST_HEAD + self.wire.width().extra());
         let tree = self.shared.tree.read();
         let (zxid, watches) = (tree.last_processed(), self.shared.watches.lock());
+
         // A persistent watch counts in both tables.
         if !self.mobility.is_uninterrupted(self.shared.interruptions())
             || watches.count_of(self.conn) / 2 > most / WATCH_LEAST
@@ -92,6 +108,7 @@ impl ClientConn {
         }
         let mut list = watches.list(self.conn);
         drop((watches, tree));
+
         if self.wire.speaks_keeper() && !mutant!("dialect_stays_behind") {
             list.insert(0, Watch::keeper_dialect());
         }
@@ -115,22 +132,18 @@ impl ClientConn {
                 self.wire.switch_to_keeper();
                 watches.remove(0);
             }
+
             watches.retain(|Watch { path, kinds }| {
                 self.identity.chroots().contains(path)
-                    || *kinds == ONCE_FOR_DATA && self.identity.chroots().shows(path)
+                    || (*kinds == ONCE_FOR_DATA && self.identity.chroots().shows(path))
             });
             self.time_slice.spend(watches.len());
-            Ok((
-                Zxid(left_at),
-                Arriving::new(
-                    self.conn,
-                    self.session.id(),
-                    self.identity.ids(),
-                    &self.config.rules,
-                    &watches,
-                ),
-            ))
+
+            let ids = self.identity.ids();
+            let arriving = Arriving::new(self.conn, self.session.id(), ids, &self.config.rules, &watches);
+            Ok((Zxid(left_at), arriving))
         });
+
         let tree = self.shared.tree.read();
         let zxid = tree.last_processed();
         let result = match arriving {
@@ -155,6 +168,7 @@ impl ClientConn {
             Err(_) => Err(ErrorCode::MarshallingError),
         };
         drop(tree);
+
         let result = result.map(|()| ReadAnswer::Whole(Response::Empty)).map_err(|code| code as i32);
         let missed = Vec::new().into_iter();
         self.write_reply(

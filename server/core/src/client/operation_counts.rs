@@ -1,7 +1,8 @@
 //! Counts the answered requests of a connection by their operation, for upstream's series `op_count_*`.
 //!
-//! All connections share the counters of the server, and an atomic update for each request would slow them. So a connection counts
-//! here while it answers a batch of requests, and the server then adds these counts to its own.
+//! All connections share the counters of the server, and an atomic update for each request would slow them.
+//! So a connection counts here while it answers a batch of requests, and the server then adds these counts to
+//! its own.
 
 use zk_jute::OpCode;
 
@@ -61,7 +62,8 @@ impl CountedOperation {
         (Self::WhoAmI, "op_count_who_am_i"),
     ];
 
-    /// The counter of `op`. Logins have none, as upstream. An extension of ClickHouse Keeper counts as the nearest operation.
+    /// The counter of `op`. Logins have none, as upstream. An extension of ClickHouse Keeper counts as the
+    /// nearest operation.
     const fn of(op: OpCode) -> Option<Self> {
         Some(match op {
             OpCode::AddWatch => Self::AddWatch,
@@ -106,7 +108,8 @@ impl CountedOperation {
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub struct OperationCounts {
     counts: [u32; CountedOperation::ALL.len()],
-    /// A bit for each count above 0. A batch usually has only one kind of operation, so the server can skip the other 22 counts.
+    /// A bit for each count above 0. A batch usually has only one kind of operation, so the server can skip
+    /// the other 22 counts.
     nonzero: u32,
 }
 

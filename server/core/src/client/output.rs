@@ -41,7 +41,8 @@ impl OutputBuffer {
         self.bytes.len() - self.sent >= self.most
     }
 
-    /// The bytes by which one large packet, such as the answer to a long `multi`, has taken the buffer far beyond its bound.
+    /// The bytes by which one large packet, such as the answer to a long `multi`, has taken the buffer far
+    /// beyond its bound.
     pub(super) const fn excess(&self) -> usize {
         (self.bytes.len() - self.sent).saturating_sub(2 * self.most + KEPT)
     }
@@ -55,15 +56,18 @@ impl OutputBuffer {
         self.charge.set(self.bytes.capacity());
     }
 
-    /// Appends a packet that begins with whatever `encode` writes. `more` bytes of it follow. Returns its length.
+    /// Appends a packet that begins with whatever `encode` writes. `more` bytes of it follow. Returns its
+    /// length.
     pub(super) fn put_frame(&mut self, more: usize, encode: impl FnOnce(&mut Writer<'_>)) -> usize {
         let at = self.bytes.len();
         self.bytes.extend_from_slice(&[0; LENGTH]);
         encode(&mut Writer::new(&mut self.bytes));
+
         let len = self.bytes.len() - at - LENGTH + more;
         let length = i32::try_from(len).expect("a reply must be smaller than 2 GiB");
         self.bytes[at..at + LENGTH].copy_from_slice(&length.to_be_bytes());
         self.total += len as u64;
+
         // A buffer that grows step by step would copy its bytes again and again.
         self.bytes.reserve(more.min(self.most));
         len

@@ -1,11 +1,11 @@
-//! Whether a client is slow to send a request or to take an answer. A slow client loses its connection if it holds memory that
-//! others need, whatever that memory is for.
+//! Whether a client is slow to send a request or to take an answer. A slow client loses its connection if it
+//! holds memory that others need, whatever that memory is for.
 
 use crate::time::Instant;
 
 const POLL_INTERVAL_MS: u64 = 50;
-/// A client is slow if it moves fewer than `BYTES` in so many polls: 1 Mbit/s. A server without CPU polls less often, and so
-/// does not blame the client.
+/// A client is slow if it moves fewer than `BYTES` in so many polls: 1 Mbit/s. A server without CPU polls
+/// less often, and so does not blame the client.
 const POLLS: u32 = 20;
 const BYTES: usize = 128 << 10;
 
@@ -38,7 +38,7 @@ impl TransferSpeed {
     }
 
     /// If a poll is due: whether the client is slow.
-    pub(super) fn look(&mut self, now: Instant) -> Option<bool> {
+    pub(super) fn poll_is_slow(&mut self, now: Instant) -> Option<bool> {
         self.poll_at.take_if(|at| *at <= now)?;
         self.polls = self.polls.saturating_add(1);
         Some(self.polls >= POLLS)

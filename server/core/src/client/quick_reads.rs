@@ -1,4 +1,7 @@
 //! Answers plain reads straight from the input, while nothing else of the connection is under way.
+//!
+//! These reads need no copy and no place in the queue, and several share one lock of the tree. The first
+//! request that needs more takes the usual way, so the order stays.
 
 use bytes::{Buf as _, BytesMut};
 use zk_jute::Zxid;
@@ -27,13 +30,16 @@ impl ClientConn {
         if !is_idle || reads.peek().is_none() || !self.is_admitted() || self.guest.is_listed() {
             return false;
         }
+
         let shared = self.shared.clone();
         let tree = shared.tree.read();
         let zxid = tree.last_processed();
-        // The core pushes under the write lock. So with an empty inbox, no event has to precede these replies.
+        // The core pushes under the write lock. So with an empty inbox, no event has to precede these
+        // replies.
         if zxid == Zxid::ZERO || shared.service() == Service::Nothing || !self.inbox.is_empty() {
             return false;
         }
+
         let (reads, mut taken) = (reads.take(self.flow.at_once().min(AT_ONCE)), 0);
         for ((PeekedRequest { len, xid, op, body }, read), node) in
             tree.with_nodes(reads, |(_, read)| read.path)
@@ -45,7 +51,8 @@ impl ClientConn {
             {
                 break;
             }
-            let xid = self.wire.open(xid);
+
+            let xid = self.wire.open_request(xid);
             self.time_slice.spend(1);
             match PlainRead::check(node, &tree, self.identity.ids(), &self.config.rules) {
                 Ok(node) => {
@@ -55,11 +62,13 @@ impl ClientConn {
                 }
                 Err(code) => _ = self.reply(now, now.mono, (xid, op), zxid.0, (code as i32, 0), |_| {}),
             }
+
             self.count_request(op, body, len);
             taken += 4 + len;
             self.packet_received(now);
             self.touch(now);
         }
+
         input.advance(taken);
         taken > 0
     }

@@ -1,4 +1,7 @@
-//! When and where the next read of a connection runs. It may wait for memory or for the next time slice, or go to another thread.
+//! Decides when and where the next read of a connection runs.
+//!
+//! A read is weighed first, and runs only when there is memory for its answer and work left in the time
+//! slice. A long one goes to another thread as [`LongWork`], so that it holds up no other connection.
 
 use std::sync::Weak;
 
@@ -17,12 +20,14 @@ use crate::tree::{ReadAnswer, ReadCost, ReadReply};
 const BODY_MAX: usize = i32::MAX as usize - 20;
 
 impl ClientConn {
-    /// Work for a thread that serves no sockets. The owner of the socket must ask after each call that drives or closes.
+    /// Work for a thread that serves no sockets. The owner of the socket must ask after each call that drives
+    /// or closes.
     pub fn take_long_work(&mut self) -> Option<Box<LongWork>> {
         self.long_reads.take_work()
     }
 
-    /// Runs time slices and does the long work, until the connection waits. For a thread that serves no other connection.
+    /// Runs time slices and does the long work, until the connection waits. For a thread that serves no other
+    /// connection.
     pub fn drive_alone(&mut self, now: Now, input: &mut bytes::BytesMut) {
         self.drive(now, input);
         while self.take_long_work().map(|work| work.run()).is_some() || self.has_more() {
@@ -30,7 +35,7 @@ impl ClientConn {
         }
     }
 
-    pub(super) fn hand_over(&mut self, read: Weak<Mutex<LongRead>>) {
+    pub(super) fn queue_long_work(&mut self, read: Weak<Mutex<LongRead>>) {
         let (shared, config, waker) = (self.shared.clone(), self.config.clone(), self.waker.clone());
         self.long_reads.queue(LongWork { shared, config, caller: self.caller(), read, waker });
     }
@@ -57,44 +62,54 @@ impl ClientConn {
         if self.has_more() || self.flow.waits_for_answer_memory() {
             return true;
         }
+
         let (rules, backlog) = (&self.config.rules, &self.shared.backlog);
         let weigh = || ReadCost::of(&self.shared, rules, self.session.id(), *op, body);
         let cost = self.long_reads.take_cost().unwrap_or_else(weigh);
         let is_long = cost.work > rules.atomic_nodes();
+
+        // While the backlog is full, only a small answer may be built.
         let fits = !backlog.is_full() || cost.own.max(cost.shared) <= backlog.answers.share();
         if !fits || cost.own == 0 {
             self.unwritten.reserved.withdraw();
         }
-        if !fits || cost.own > 0 && !self.unwritten.reserved.take(cost.own, now.mono, &self.waker) {
+        let has_memory =
+            fits && (cost.own == 0 || self.unwritten.reserved.take(cost.own, now.mono, &self.waker));
+        if !has_memory {
             self.flow.wait_for_answer_memory(now.mono);
             if is_long {
                 self.long_reads.keep_cost(cost);
             }
             return true;
         }
+
         self.time_slice.spend(cost.work);
         if is_long {
             let read = self.long_reads.send(read.clone());
-            self.hand_over(read);
+            self.queue_long_work(read);
         }
         is_long
     }
 
+    /// Answers the next read: from the nodes below `/keeper`, with the result of its long work, or else from
+    /// the tree.
     pub(super) fn read(&mut self, now: Now, since: Instant, read: QueuedRead) {
         let (xid, op) = (read.xid, read.op);
-        let found = self.long_reads.take_found();
-        let found = match self.read_keeper_node(&read) {
+        let finished = self.long_reads.take_result();
+        let finished = match self.read_keeper_node(&read) {
             Some(response) => {
                 Some((ReadReply::without_tree(&self.shared, Ok(ReadAnswer::Whole(response))), None))
             }
-            None => found,
+            None => finished,
         };
         let (ReadReply { zxid, result, events }, path) =
-            found.unwrap_or_else(|| self.caller().read(&self.shared, &self.config, read));
+            finished.unwrap_or_else(|| self.caller().read(&self.shared, &self.config, read));
+
         // The member may have released its tree since the request came.
         if zxid == Zxid::ZERO && self.shared.service() == Service::Nothing {
             return self.close(CloseReason::NotServing);
         }
+
         let result = match result {
             // Clients ignore the error of this request, and would wait for their events for ever.
             Err(ErrorCode::SystemError) if matches!(op, OpCode::SetWatches | OpCode::SetWatches2) => {
@@ -105,6 +120,7 @@ impl ClientConn {
             }
             other => other,
         };
+
         let (missed, result) = (events.into_iter(), result.map_err(|code| code as i32));
         self.write_reply(now, UnwrittenReply { since, xid, op: op as i32, zxid, missed, path, result });
         if !self.unwritten.is_some() {

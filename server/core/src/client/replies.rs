@@ -1,5 +1,9 @@
-//! Replies and events of an established session, in the order that clients rely on (upstream `FinalRequestProcessor`,
-//! `CommitProcessor` as far as one session sees it).
+//! Replies and events of an established session, in the order that clients rely on (upstream
+//! `FinalRequestProcessor`, `CommitProcessor` as far as one session sees it).
+//!
+//! The reply to a read names the zxid at which it has read the tree. Each event up to that zxid is written
+//! before it, and each later one after it. If an event is lost, the connection closes before a reply can show
+//! a later zxid.
 
 use std::sync::atomic::Ordering;
 
@@ -20,19 +24,19 @@ impl ClientConn {
     /// Carries out requests in order, until a write is next or the output is full.
     pub(super) fn advance(&mut self, now: Now) {
         loop {
-            self.carry_out(now);
+            self.run_local_steps(now);
             // The answer to a write must not overtake a reply that waits for its events.
             if self.closing().is_some()
                 || self.unwritten.reply.is_some()
                 || self.mobility.is_departing()
-                || !self.release(now)
+                || !self.release_writes(now)
             {
                 return;
             }
         }
     }
 
-    fn carry_out(&mut self, now: Now) {
+    fn run_local_steps(&mut self, now: Now) {
         while !self.output_full()
             && !self.next_step_waits(now)
             && let Some((since, step)) = self.fifo.pop_local()
@@ -57,26 +61,32 @@ impl ClientConn {
         }
     }
 
-    /// Sends held writes to the core as far as the limits allow. True if one was refused, whose answer may be next.
-    fn release(&mut self, now: Now) -> bool {
-        let may_pass = !self.output_full() && !self.shared.backlog.is_tight();
+    /// Sends held writes to the core as far as the limits allow. True if one was refused, whose answer may be
+    /// next.
+    fn release_writes(&mut self, now: Now) -> bool {
+        let may_carry_reads = !self.output_full() && !self.shared.backlog.is_tight();
         let Self { fifo, flow, stats, commands, shared, identity, .. } = self;
         let chroots = identity.chroots();
+
+        // The tree is locked only if a read is asked about, and then only once.
         let mut tree = None;
-        let passes = |read: PlainRead<'_>| {
+        let carry = |read: PlainRead<'_>| {
             let tree = tree.get_or_insert_with(|| shared.tree.read());
             let node = tree.node(read.path);
-            (may_pass && chroots.contains(read.path) && node.is_none_or(|node| read.is_quick(node, tree)))
-                .then(|| node.map_or(0, |node| read.data_len(node)))
+            let may_carry = may_carry_reads
+                && chroots.contains(read.path)
+                && node.is_none_or(|node| read.is_quick(node, tree));
+            may_carry.then(|| node.map_or(0, |node| read.data_len(node)))
         };
+
         flow.give_back(fifo);
         let gate = |since, op| flow.gate(op, now.mono.ms_since(since), stats);
-        fifo.release(passes, gate, |request| commands.push(ClientCommand::Request(request)))
+        fifo.release(carry, gate, |request| commands.push(ClientCommand::Request(request)))
     }
 
     /// True if no read and no ping may be answered now.
     pub(super) fn withholds_reads(&self) -> bool {
-        self.flow.lacks_lease() || self.mobility.is_final()
+        self.flow.lacks_lease() || self.mobility.has_stopped_answering()
     }
 
     /// A ping tells how far this server is, but only if no reply of this connection is due before that point.
@@ -86,13 +96,14 @@ impl ClientConn {
             self.reply(now, since, (xid, op), self.wire.last_zxid(), (0, 0), |_| {});
             return;
         }
+
         let zxid = self.shared.tree.read().last_processed();
         let (missed, result) = (Vec::new().into_iter(), Ok(ReadAnswer::Whole(Response::Empty)));
         self.write_reply(now, UnwrittenReply { since, xid, op, zxid, missed, path: None, result });
     }
 
     /// Goes on with what did not fit into the output.
-    pub(super) fn write_on(&mut self, now: Now) {
+    pub(super) fn resume_unwritten(&mut self, now: Now) {
         if !self.unwritten.is_some() {
             return;
         }
@@ -107,8 +118,8 @@ impl ClientConn {
         }
     }
 
-    /// Writes the events up to the zxid of `reply`, and then the reply, as far as the output has room. Later events
-    /// wait, because the client watches only once it has this reply.
+    /// Writes the events up to the zxid of `reply`, and then the reply, as far as the output has room. Later
+    /// events wait, because the client watches only once it has this reply.
     pub(super) fn write_reply(&mut self, now: Now, mut reply: UnwrittenReply) {
         loop {
             if self.output_full() {
@@ -118,7 +129,7 @@ impl ClientConn {
             if let Some(message) = self.inbox.take_seen(reply.zxid) {
                 self.on_message(now, message);
             } else if let Some(event) = reply.missed.next() {
-                self.event(NO_ZXID, &event);
+                self.write_event(NO_ZXID, &event);
             } else {
                 break;
             }
@@ -126,10 +137,12 @@ impl ClientConn {
                 return;
             }
         }
+
         self.check_overflow();
         if self.closing().is_some() {
             return;
         }
+
         let UnwrittenReply { since, xid, op, zxid, path, result, .. } = reply;
         let bytes = match result {
             Ok(ReadAnswer::Whole(response)) => {
@@ -146,11 +159,13 @@ impl ClientConn {
                 return;
             }
         };
+
         if let Some(path) = path {
             self.stats.read(&path, bytes);
         }
     }
 
+    /// Writes as much of a long answer as the output has room for, and forgets the answer at its end.
     fn write_body(&mut self) {
         let output = &mut self.output;
         self.unwritten.body.take_if(|body| output.fill(|bytes, until| body.encode(bytes, until)));
@@ -160,7 +175,7 @@ impl ClientConn {
         let Some((zxid, mut events)) = self.unwritten.burst.take() else { return };
         while !self.output.is_full() {
             let Some(event) = events.next() else { return };
-            self.event(zxid.0, &event);
+            self.write_event(zxid.0, &event);
         }
         self.unwritten.burst = Some((zxid, events));
     }
@@ -170,13 +185,14 @@ impl ClientConn {
         while self.closing().is_none()
             && !self.output_full()
             && !self.inbox.is_empty()
-            && self.mobility.listed().is_none()
+            && self.mobility.listed_watches().is_none()
             && !self.long_reads.is_away()
         {
             // The answer to a write must not overtake a read or a ping that waits for the lease.
-            let blocked = self.withholds_reads() && self.fifo.next_needs_lease();
-            let is_due =
-                |message: &ClientMessage| !blocked || !matches!(message, ClientMessage::Reply { .. });
+            let withholds_replies = self.withholds_reads() && self.fifo.next_needs_lease();
+            let is_due = |message: &ClientMessage| {
+                !withholds_replies || !matches!(message, ClientMessage::Reply { .. })
+            };
             let Some(message) = self.inbox.take_if(is_due) else { break };
             self.on_message(now, message);
             // The requests that waited behind this one are carried out before the next reply is taken.
@@ -185,7 +201,8 @@ impl ClientConn {
         self.check_overflow();
     }
 
-    /// Once an event is lost, no reply may follow that shows a zxid beyond it: the client could not ask for it again.
+    /// Once an event is lost, no reply may follow that shows a zxid beyond it: the client could not ask for
+    /// it again.
     pub(super) fn check_overflow(&mut self) {
         if self.closing().is_none() && self.inbox.overflowed() {
             self.close(CloseReason::SlowReader);
@@ -207,7 +224,7 @@ impl ClientConn {
                 self.on_reply(now, xid, zxid, err, &response);
             }
             ClientMessage::Event { .. } | ClientMessage::Burst { .. } if self.ending.refusal().is_some() => {}
-            ClientMessage::Event { zxid, event } => self.event(zxid.0, &event),
+            ClientMessage::Event { zxid, event } => self.write_event(zxid.0, &event),
             ClientMessage::Burst { zxid, events } => {
                 self.unwritten.burst = Some((zxid, events));
                 self.write_burst();
@@ -224,17 +241,24 @@ impl ClientConn {
         let Some((since, op, read)) = self.fifo.pop_sent(xid) else {
             return self.close(CloseReason::Internal(format!("reply to xid {xid} out of turn")));
         };
-        if let Some(refusal) = self.ending.refusal().filter(|_| op == OpCode::CloseSession as i32) {
+
+        // The server itself may close the session of a refused client, which must not get that answer.
+        if op == OpCode::CloseSession as i32
+            && let Some(refusal) = self.ending.refusal()
+        {
             return self.close(refusal.clone());
         }
         if has_error(ErrorCode::SessionMoved, err, response) {
-            // An error of the connection, not of the request: this client is served elsewhere (ZOOKEEPER-710).
+            // An error of the connection, not of the request: this client is served elsewhere
+            // (ZOOKEEPER-710).
             return self.close(CloseReason::SessionMoved);
         }
         if xid == LOGIN_XID && self.flow.end_wait_for_login() {
             return self.check_chroot_login();
         }
-        self.unwritten.body = AnswerChunks::of_large(response).filter(|_| err == 0);
+
+        // A large response follows its header in chunks.
+        self.unwritten.body = if err == 0 { AnswerChunks::of_large(response) } else { None };
         let more = self.unwritten.body.as_ref().map_or(0, AnswerChunks::encoded_len);
         let bytes = self.reply(now, since, (xid, op), zxid.0, (err, more), |w| {
             if err == 0 && more == 0 {
@@ -242,7 +266,10 @@ impl ClientConn {
             }
         });
         self.write_body();
-        if let Some(read) = read.as_ref().and_then(|body| PlainRead::parse(op, body)).filter(|_| err == 0) {
+
+        if err == 0
+            && let Some(read) = read.as_ref().and_then(|body| PlainRead::parse(op, body))
+        {
             self.stats.read(read.path, bytes);
         }
         if op == OpCode::CloseSession as i32 {
@@ -250,7 +277,7 @@ impl ClientConn {
         }
     }
 
-    fn event(&mut self, zxid: i64, event: &WatcherEvent) {
+    fn write_event(&mut self, zxid: i64, event: &WatcherEvent) {
         let bytes = self.output.put_frame(0, |w| {
             let xid = self.wire.width().begin_header(xid::NOTIFICATION.into(), w);
             ReplyHeader { xid, zxid, err: 0 }.encode(w);
@@ -269,7 +296,7 @@ impl ClientConn {
         (err, more): (i32, usize),
         body: impl FnOnce(&mut Writer<'_>),
     ) -> usize {
-        let zxid = self.wire.show(zxid, self.ending.refusal().is_some());
+        let zxid = self.wire.zxid_for_reply(zxid, self.ending.refusal().is_some());
         let bytes = self.output.put_frame(more, |w| {
             ReplyHeader { xid: self.wire.begin_reply(xid, w), zxid, err }.encode(w);
             body(w);

@@ -10,8 +10,8 @@ use crate::time::Instant;
 pub(super) struct Connecting {
     /// The byte that old clients do not send.
     pub read_only: Option<bool>,
-    /// When a new session was wanted.
-    pub asked: Option<Instant>,
+    /// `None` if the client resumes a session.
+    pub new_session_asked_at: Option<Instant>,
 }
 
 #[derive(Debug, Default)]
@@ -62,8 +62,10 @@ impl ConnectedSession {
     }
 
     pub(super) fn ask_core(&mut self, read_only: Option<bool>, now: Instant) {
-        self.phase =
-            SessionPhase::Connecting(Connecting { read_only, asked: self.claimed.is_none().then_some(now) });
+        self.phase = SessionPhase::Connecting(Connecting {
+            read_only,
+            new_session_asked_at: self.claimed.is_none().then_some(now),
+        });
     }
 
     /// `None` if the core was not asked.
@@ -117,8 +119,8 @@ impl ConnectedSession {
         self.timeout_ms
     }
 
-    /// The timeout as a span of time.
-    pub(super) fn span_ms(&self) -> u64 {
+    /// [`Self::timeout_ms`] for calculations with times. It is never negative.
+    pub(super) fn timeout_span_ms(&self) -> u64 {
         u64::try_from(self.timeout_ms).unwrap_or(0)
     }
 }

@@ -1,5 +1,6 @@
-//! What is counted of a connection: for `cons`, `stat` and the admin server (upstream `ServerCnxn.updateStatsForResponse`,
-//! `dumpConnectionInfo`), and, apart from that, for the server's own counters.
+//! What is counted of a connection: for `cons`, `stat` and the admin server (upstream
+//! `ServerCnxn.updateStatsForResponse`, `dumpConnectionInfo`), and, apart from that, for the server's own
+//! counters.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -326,8 +327,8 @@ impl ConnStats {
     }
 }
 
-/// True for what becomes a transaction, even one that fails: upstream's `ServerStats.updateLatency` tells the two kinds
-/// apart by the header that only those have. `sync` and the watches of a client are not among them.
+/// True for what becomes a transaction, even one that fails: upstream's `ServerStats.updateLatency` tells the
+/// two kinds apart by the header that only those have. `sync` and the watches of a client are not among them.
 pub(super) const fn has_transaction(op: i32) -> bool {
     matches!(
         OpCode::from_i32(op),

@@ -74,21 +74,24 @@ impl Unwritten {
         self.charge.set(0);
     }
 
-    /// Counts the nodes that the answer holds and the tree has given up since, and returns their bytes. Reserved bytes do not count.
+    /// Counts the nodes that the answer holds and the tree has given up since, and returns their bytes.
+    /// Reserved bytes do not count.
     pub(super) fn count(&mut self, shared: &Shared, now: Instant) -> usize {
         let waiting = self.reply.as_ref().and_then(|reply| match &reply.result {
             Ok(ReadAnswer::InChunks(chunks)) => Some(chunks),
             Ok(ReadAnswer::Whole(_)) | Err(_) => None,
         });
         let Some(chunks) = waiting.or(self.body.as_ref()) else { return 0 };
+
         let outdated = shared.tree.read().outdated_bytes();
-        let holds = |count: &AnswerCount| {
+        let is_current = |count: &AnswerCount| {
             now.ms_since(count.at) < COUNT_EVERY_MS && outdated.wrapping_sub(count.outdated) < COUNT_AFTER
         };
-        let count = self.counted.filter(holds).unwrap_or_else(|| {
+        let count = self.counted.filter(is_current).unwrap_or_else(|| {
             let tree = shared.tree.read().clone();
             AnswerCount { at: now, outdated, bytes: chunks.bytes_beside(&tree) }
         });
+
         let bytes = self.counted.insert(count).bytes;
         let bytes = bytes - self.reserved.shrink_to(bytes);
         self.charge.set(bytes);

@@ -9,12 +9,12 @@ use zk_jute::{DecodeError, OpCode, Reader, Writer};
 #[derive(Debug, Default)]
 pub(super) struct Wire {
     width: Xids,
-    /// The xids of the open requests of a client with 64-bit xids. The rest of the server knows only their lower bits.
-    /// Replies come in this order. Bound: the requests of the connection.
+    /// The xids of the open requests of a client with 64-bit xids. The rest of the server knows only their
+    /// lower bits. Replies come in this order. Bound: the requests of the connection.
     open: VecDeque<i64>,
     speaks_keeper: bool,
-    /// Highest zxid in a reply so far. A reply never shows less: a client that reconnects asks for what came after the last
-    /// one it saw.
+    /// Highest zxid in a reply so far. A reply never shows less: a client that reconnects asks for what came
+    /// after the last one it saw.
     last_zxid: i64,
 }
 
@@ -51,7 +51,7 @@ impl Wire {
     }
 
     /// The zxid for a reply at `zxid`. 0 and -1 say nothing, and stay.
-    pub(super) fn show(&mut self, zxid: i64, is_refused: bool) -> i64 {
+    pub(super) fn zxid_for_reply(&mut self, zxid: i64, is_refused: bool) -> i64 {
         // A refused client has missed events, and must be able to ask for them.
         if !is_refused {
             self.last_zxid = self.last_zxid.max(zxid);
@@ -64,11 +64,11 @@ impl Wire {
             return RequestHeader::decode(r);
         }
         let (xid, op) = (r.i64()?, r.i32()?);
-        Ok(RequestHeader { xid: self.open(xid), op })
+        Ok(RequestHeader { xid: self.open_request(xid), op })
     }
 
     /// Records a request, and returns its xid for the rest of the server.
-    pub(super) fn open(&mut self, xid: i64) -> i32 {
+    pub(super) fn open_request(&mut self, xid: i64) -> i32 {
         if self.width == Xids::Wide {
             self.open.push_back(xid);
         }

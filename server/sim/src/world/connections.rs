@@ -97,7 +97,7 @@ impl World {
             server.conn.begin_fast_path();
         }
         server.conn.drive_alone(local, &mut server.input);
-        if may_be_brief && server.conn.needs_time() {
+        if may_be_brief && server.conn.must_leave_fast_path() {
             server.conn.end_fast_path();
             server.conn.drive_alone(local, &mut server.input);
         }

@@ -1,8 +1,8 @@
 //! The memory for the requests of one connection.
 //!
-//! Each connection has a small allowance. For more, it gets credit from a pool that all connections share. It asks for a whole
-//! request at once, so connections never wait for each other with half a request each. Credit serves once and then goes back,
-//! so a pipeline queues like any other client.
+//! Each connection has a small allowance. For more, it gets credit from a pool that all connections share. It
+//! asks for a whole request at once, so connections never wait for each other with half a request each.
+//! Credit serves once and then goes back, so a pipeline queues like any other client.
 
 use std::sync::Arc;
 use std::task::Waker;
@@ -14,7 +14,8 @@ use crate::time::Instant;
 pub(in crate::client) struct Credit {
     allowance: usize,
     reservation: PoolReservation,
-    /// The unused part of `reservation`. A connection takes more than one small request needs, so that a pipeline seldom asks.
+    /// The unused part of `reservation`. A connection takes more than one small request needs, so that a
+    /// pipeline seldom asks.
     unused: usize,
     next: IncomingRequest,
 }
@@ -33,8 +34,8 @@ impl Credit {
         Self { allowance, reservation: PoolReservation::on(pool), unused: 0, next: IncomingRequest::Small }
     }
 
-    /// Whether a request of `len` bytes may be received to its end, in addition to `held` bytes of earlier requests. A length
-    /// alone takes no credit: `arrived` bytes of the request are here.
+    /// Whether a request of `len` bytes may be received to its end, in addition to `held` bytes of earlier
+    /// requests. A length alone takes no credit: `arrived` bytes of the request are here.
     pub(in crate::client) fn admits(
         &mut self,
         (len, arrived): (usize, usize),
@@ -45,6 +46,7 @@ impl Credit {
         if self.admitted() > 0 || arrived < len.min(self.allowance) {
             return true;
         }
+
         let needed = if held + len <= self.allowance { 0 } else { len };
         if needed > self.unused {
             (self.unused, self.next) = (0, IncomingRequest::Waiting);

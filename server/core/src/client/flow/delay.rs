@@ -16,7 +16,8 @@ pub(in crate::client) enum Delay {
     RateLimit,
     /// A write was refused for a full disk.
     BackOff,
-    /// The member does not know the password of the client, and catches up with the leader before it refuses it.
+    /// The member does not know the password of the client, and catches up with the leader before it refuses
+    /// it.
     Login,
 }
 

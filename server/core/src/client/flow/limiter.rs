@@ -31,14 +31,11 @@ impl TenantLimiter {
         let rate = rates.into_iter().flatten().min();
         let at_once =
             rate.and_then(|rate| usize::try_from(rate / 1000).ok()).map_or(usize::MAX, |count| count.max(1));
-        tenant.enter(arrival).then(|| Self {
-            tenant,
-            requests: 0,
-            bytes: 0,
-            output,
-            waits_until: None,
-            at_once,
-        })
+
+        if !tenant.enter(arrival) {
+            return None;
+        }
+        Some(Self { tenant, requests: 0, bytes: 0, output, waits_until: None, at_once })
     }
 
     pub(super) const fn count(&mut self, bytes: usize) {
@@ -46,15 +43,17 @@ impl TenantLimiter {
         self.bytes += bytes as u64;
     }
 
-    /// Pays for what the connection did since the last call. `output` is its total of bytes. A wait ends after
-    /// `longest_ms`, however much is still unpaid.
+    /// Pays for what the connection did since the last call. `output` is its total of bytes. A wait ends
+    /// after `longest_ms`, however much is still unpaid.
     pub(super) fn pay(&mut self, output: u64, now: Instant, longest_ms: u64) {
         self.waits_until.take_if(|until| *until <= now);
+
         let requests = std::mem::take(&mut self.requests);
         let bytes = std::mem::take(&mut self.bytes) + output - std::mem::replace(&mut self.output, output);
         if bytes == 0 {
             return;
         }
+
         let next = self.tenant.pay(requests, bytes, now);
         // If events began a wait too, a stream of them could keep the connection from its pings for ever.
         if requests > 0 && next > now {

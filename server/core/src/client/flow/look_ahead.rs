@@ -1,7 +1,7 @@
 //! Finds the pings among requests that stay in the input.
 //!
-//! kazoo drops a connection whose ping has no answer, so those pings are answered out of order. Old requests do not show that the
-//! client still runs, so only new bytes count as a sign of life.
+//! kazoo drops a connection whose ping has no answer, so those pings are answered out of order. Old requests
+//! do not show that the client still runs, so only new bytes count as a sign of life.
 
 use bytes::{Buf as _, Bytes, BytesMut};
 use zk_jute::OpCode;
@@ -31,6 +31,7 @@ impl LookAhead {
 
     /// Takes up to `most` pings of `ping_len` bytes out of `input`.
     pub(super) fn take_pings(&mut self, input: &mut BytesMut, ping_len: usize, most: usize) -> Vec<Bytes> {
+        // Each packet that stays moves to the front, so that the pings leave no gaps.
         let (mut pings, mut at) = (Vec::new(), self.searched);
         while let Some(frame) = whole_frame(&input[at..]) {
             let end = at + 4 + frame.len();
@@ -43,6 +44,7 @@ impl LookAhead {
             }
             at = end;
         }
+
         input.copy_within(at.., self.searched);
         input.truncate(input.len() - (at - self.searched));
         pings

@@ -1,4 +1,7 @@
-//! [`FlowControl`] owns each reason for which the requests of one connection wait. `delay.rs` has their rules.
+//! [`FlowControl`] owns each reason for which the requests of one connection wait.
+//!
+//! Each reason is a [`Delay`]. Its [rule](Delay::rule) says whether the socket is still read, whether pings
+//! are answered, and whether the session is renewed.
 
 mod credit;
 mod delay;
@@ -26,17 +29,19 @@ use crate::time::Instant;
 const ROUND: usize = 32;
 /// A read that waits for memory tries again after this time.
 const RETRY_MS: u64 = 20;
-/// The pause after each write that a full disk has refused. The log has each refusal, so a client that retries at once would fill
-/// the rest of the disk in seconds.
+/// The pause after each write that a full disk has refused. The log has each refusal, so a client that
+/// retries at once would fill the rest of the disk in seconds.
 const BACK_OFF_MS: u64 = 10;
 
 /// A wait for the lease, or of a parked connection for the next leader.
 #[derive(Clone, Copy, Debug)]
 struct LeaseWait {
     since: Instant,
-    /// When the connection noticed the end of its lease. After a pause of the process that is later than the end itself.
+    /// When the connection noticed the end of its lease. After a pause of the process that is later than the
+    /// end itself.
     ended: Option<Instant>,
-    /// The core wakes no connection for a renewal. The intervals grow, so that thousands of waits cost little.
+    /// The core wakes no connection for a renewal. The intervals grow, so that thousands of waits cost
+    /// little.
     poll_at: Instant,
 }
 
@@ -48,7 +53,7 @@ pub(super) struct FlowControl {
     retry_at: Option<Instant>,
     overloaded: bool,
     /// Requests taken since all were answered.
-    round: usize,
+    taken_in_round: usize,
     share: LimitShare,
     limiter: Option<Box<TenantLimiter>>,
     /// The version of the table from which `limiter` is.
@@ -65,7 +70,7 @@ impl FlowControl {
             credit: Credit::new(config.request_allowance, requests),
             retry_at: None,
             overloaded: false,
-            round: 0,
+            taken_in_round: 0,
             share: LimitShare::of(config.limits.clone()),
             limiter: None,
             tenants_version: 0,
@@ -82,7 +87,7 @@ impl FlowControl {
             Delay::Lease => self.lease.is_some() && !fifo.is_empty(),
             Delay::RequestMemory => self.credit.waits(),
             Delay::AnswerMemory => self.retry_at.is_some(),
-            Delay::Overload => self.overloaded && self.round >= ROUND && !fifo.is_empty(),
+            Delay::Overload => self.overloaded && self.taken_in_round >= ROUND && !fifo.is_empty(),
             Delay::Place => self.share.waits(),
             Delay::RateLimit => self.limiter.as_ref().is_some_and(|limiter| limiter.waits_until.is_some()),
             Delay::BackOff => self.backs_off_until.is_some(),
@@ -106,7 +111,7 @@ impl FlowControl {
     /// When a wait ends, or has to be checked. `needs_lease`: the next step waits for the lease.
     pub(super) fn next_deadline(&self, needs_lease: bool) -> Option<Instant> {
         let rate_limit_end = self.limiter.as_ref().and_then(|limiter| limiter.waits_until);
-        let lease_poll = self.lease.filter(|_| needs_lease).map(|wait| wait.poll_at);
+        let lease_poll = if needs_lease { self.lease.map(|wait| wait.poll_at) } else { None };
         [rate_limit_end, lease_poll, self.retry_at, self.backs_off_until].into_iter().flatten().min()
     }
 
@@ -115,8 +120,8 @@ impl FlowControl {
         self.retry_at = None;
     }
 
-    /// Gives back what answered requests have used. True if a write has waited for its place for more than `timeout_ms`, and the
-    /// settings end the connection for that.
+    /// Gives back what answered requests have used. True if a write has waited for its place for more than
+    /// `timeout_ms`, and the settings end the connection for that.
     pub(super) fn end_round(
         &mut self,
         fifo: &Fifo,
@@ -127,7 +132,9 @@ impl FlowControl {
         self.give_back(fifo);
         self.credit.give_back(fifo.bytes());
         stats.had_to_wait(self.share.take_waits());
-        let Some(since) = self.share.waits().then(|| fifo.first_held()).flatten() else {
+
+        let waits_since = if self.share.waits() { fifo.first_held() } else { None };
+        let Some(since) = waits_since else {
             self.share.stop_waiting();
             return false;
         };
@@ -150,7 +157,8 @@ impl FlowControl {
         self.lease = None;
     }
 
-    /// Begins or continues the wait for a lease, which `has_ended` or cannot be used while the connection is parked.
+    /// Begins or continues the wait for a lease, which `has_ended` or cannot be used while the connection is
+    /// parked.
     pub(super) fn wait_for_lease(&mut self, now: Instant, has_ended: bool, timing: Timing) {
         let since = self.lease.map_or(now, |wait| wait.since);
         let ended = has_ended.then(|| self.lease.and_then(|wait| wait.ended).unwrap_or(now));
@@ -166,7 +174,7 @@ impl FlowControl {
     /// A whole packet has left the input, and is not in `fifo` yet.
     pub(super) fn received(&mut self, fifo: &Fifo) {
         self.credit.received();
-        self.round = if fifo.is_empty() { 1 } else { self.round + 1 };
+        self.taken_in_round = if fifo.is_empty() { 1 } else { self.taken_in_round + 1 };
     }
 
     pub(super) const fn waits_for_answer_memory(&self) -> bool {
@@ -209,8 +217,9 @@ impl FlowControl {
             return WriteGate::Wait;
         }
         let Some(rules) = self.share.request_rules() else { return WriteGate::Send };
-        let is_exempt =
-            op == OpCode::CloseSession as i32 || op == OpCode::Sync as i32 && self.catches_up_for_login;
+
+        let is_sync_of_login = op == OpCode::Sync as i32 && self.catches_up_for_login;
+        let is_exempt = op == OpCode::CloseSession as i32 || is_sync_of_login;
         let refused = !is_exempt && rules.op_wait_ms.is_some_and(|limit| waited_ms > limit);
         stats.queued(waited_ms, refused);
         if refused { WriteGate::Refuse } else { WriteGate::Send }
@@ -224,8 +233,8 @@ impl FlowControl {
         self.limiter.is_some()
     }
 
-    /// Makes the connection one of `tenant`, from the table of `version`. `login` is set if the client has just logged in, and
-    /// `output` is its total of bytes. False if the application has all its sessions.
+    /// Makes the connection one of `tenant`, from the table of `version`. `login` is set if the client has
+    /// just logged in, and `output` is its total of bytes. False if the application has all its sessions.
     pub(super) fn join_tenant(
         &mut self,
         (tenant, version): (Option<Arc<Tenant>>, u64),
@@ -235,23 +244,31 @@ impl FlowControl {
         self.tenants_version = version;
         let before = self.limiter.take().map(|limiter| limiter.tenant.clone());
         let Some(tenant) = tenant else { return true };
+
+        // A further login to the same application is no new session, so the limit of sessions does not apply.
         let stays = before.is_some_and(|before| Arc::ptr_eq(&before, &tenant));
-        self.limiter =
-            TenantLimiter::take(tenant, login.filter(|_| !stays).unwrap_or(Arrival::Present), output)
-                .map(Box::new);
+        let arrival = if stays { Arrival::Present } else { login.unwrap_or(Arrival::Present) };
+        self.limiter = TenantLimiter::take(tenant, arrival, output).map(Box::new);
+
         // Otherwise a login again and again would be free.
-        login.iter().for_each(|_| self.count(1));
+        if login.is_some() {
+            self.count(1);
+        }
         self.has_limiter()
     }
 
     /// Counts a request of `bytes` for the application.
     pub(super) fn count(&mut self, bytes: usize) {
-        self.limiter.iter_mut().for_each(|limiter| limiter.count(bytes));
+        if let Some(limiter) = &mut self.limiter {
+            limiter.count(bytes);
+        }
     }
 
     /// See [`TenantLimiter::pay`].
     pub(super) fn pay(&mut self, output: u64, now: Instant, longest_ms: u64) {
-        self.limiter.iter_mut().for_each(|limiter| limiter.pay(output, now, longest_ms));
+        if let Some(limiter) = &mut self.limiter {
+            limiter.pay(output, now, longest_ms);
+        }
     }
 
     /// The requests that the connection may take before it pays.
@@ -273,8 +290,8 @@ impl FlowControl {
         self.backs_off_until = Some(until.min(now.plus_ms(longest_ms)));
     }
 
-    /// Takes up to `most` pings of `ping_len` bytes out of `input`. `taken` bytes have left it since the last call. With `most` 0,
-    /// the look-ahead ends.
+    /// Takes up to `most` pings of `ping_len` bytes out of `input`. `taken` bytes have left it since the last
+    /// call. With `most` 0, the look-ahead ends.
     pub(super) fn look_ahead(
         &mut self,
         now: Instant,
@@ -287,6 +304,7 @@ impl FlowControl {
             self.ahead = None;
             return Vec::new();
         }
+
         let ahead = self.ahead.get_or_insert(LookAhead { searched: 0, heard: now });
         ahead.searched = ahead.searched.saturating_sub(taken);
         ahead.take_pings(input, ping_len, most)
@@ -298,6 +316,8 @@ impl FlowControl {
     }
 
     pub(super) fn bytes_came(&mut self, now: Instant) {
-        self.ahead.iter_mut().for_each(|ahead| ahead.heard = now);
+        if let Some(ahead) = &mut self.ahead {
+            ahead.heard = now;
+        }
     }
 }

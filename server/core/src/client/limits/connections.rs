@@ -1,6 +1,6 @@
-//! How fast sessions may be opened and resumed (upstream `BlueThrottle`): a bucket of tokens that fills with time.
-//! Clients are also refused at random, more often while the bucket is empty, so that it is not always the same clients
-//! that wait.
+//! How fast sessions may be opened and resumed (upstream `BlueThrottle`): a bucket of tokens that fills with
+//! time. Clients are also refused at random, more often while the bucket is empty, so that it is not always
+//! the same clients that wait.
 
 use parking_lot::Mutex;
 
@@ -43,7 +43,7 @@ pub struct ConnectionThrottle {
 struct ThrottleState {
     tokens: u64,
     filled: Instant,
-    judged: Instant,
+    chance_adjusted: Instant,
     chance: f64,
     /// State of a random generator, which need not be a good one.
     random: u64,
@@ -52,8 +52,13 @@ struct ThrottleState {
 impl ConnectionThrottle {
     /// A full bucket; `seed` starts the chances.
     pub const fn new(rules: ConnectionRules, seed: u64, now: Instant) -> Self {
-        let state =
-            ThrottleState { tokens: rules.tokens, filled: now, judged: now, chance: 0.0, random: seed };
+        let state = ThrottleState {
+            tokens: rules.tokens,
+            filled: now,
+            chance_adjusted: now,
+            chance: 0.0,
+            random: seed,
+        };
         Self { rules, state: Mutex::new(state) }
     }
 
@@ -70,8 +75,9 @@ impl ConnectionThrottle {
             state.tokens = state.tokens.saturating_add(more).min(rules.tokens);
             state.filled = now;
         }
-        let lucky = rules.freeze_ms.is_none_or(|freeze_ms| state.draw(rules, freeze_ms, now));
-        let taken = lucky && state.tokens >= tokens;
+
+        let passes_draw = rules.freeze_ms.is_none_or(|freeze_ms| state.draw(rules, freeze_ms, now));
+        let taken = passes_draw && state.tokens >= tokens;
         if taken {
             state.tokens -= tokens;
         }
@@ -85,9 +91,10 @@ impl ConnectionThrottle {
 }
 
 impl ThrottleState {
+    /// Adjusts the chance if that is due. False if the client is refused by chance.
     fn draw(&mut self, rules: &ConnectionRules, freeze_ms: u64, now: Instant) -> bool {
-        if now.ms_since(self.judged) > freeze_ms {
-            self.judged = now;
+        if now.ms_since(self.chance_adjusted) > freeze_ms {
+            self.chance_adjusted = now;
             let missing = (rules.tokens - self.tokens) as f64;
             if self.tokens == 0 {
                 self.chance = (self.chance + rules.drop_increase).min(1.0);
@@ -95,6 +102,7 @@ impl ThrottleState {
                 self.chance = (self.chance - rules.drop_decrease).max(0.0);
             }
         }
+
         // Knuth's generator; its upper bits are the good ones.
         self.random =
             self.random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);

@@ -1,4 +1,5 @@
-//! A bound for the bytes of large requests in flight (upstream `largeRequestThreshold`, `largeRequestMaxBytes`).
+//! A bound for the bytes of large requests in flight (upstream `largeRequestThreshold`,
+//! `largeRequestMaxBytes`).
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 

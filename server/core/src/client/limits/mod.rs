@@ -21,7 +21,8 @@ pub use tenants::{Tenant, TenantCounts, TenantLimits, TenantSpec, Tenants};
 /// All of them.
 #[derive(Debug, Default)]
 pub struct ClientLimits {
-    /// `connection_throttle_tokens`. A connection keeps no part of it, so the server may replace it at any time.
+    /// `connection_throttle_tokens`. A connection keeps no part of it, so the server may replace it at any
+    /// time.
     pub connections: RwLock<Option<Arc<ConnectionThrottle>>>,
     /// `request_throttle_max_requests`.
     pub requests: Option<RequestThrottle>,
@@ -42,28 +43,32 @@ pub(super) struct LimitShare {
     /// It waits for a place.
     waits: bool,
     /// Times it began to wait since [`Self::take_waits`].
-    times: u64,
+    waits_begun: u64,
 }
 
 impl LimitShare {
     pub(super) const fn of(limits: Arc<ClientLimits>) -> Self {
-        Self { limits, places: 0, large: 0, waits: false, times: 0 }
+        Self { limits, places: 0, large: 0, waits: false, waits_begun: 0 }
     }
 
     /// A place for one more request at the core. Without one the connection waits, and has to try again when
     /// [`RequestThrottle::has_place_for_another`] says so.
     pub(super) fn take_place(&mut self) -> bool {
         let Some(throttle) = &self.limits.requests else { return true };
-        // Try again after that: a place may have been released between the first try and the registration as waiting.
-        let taken = throttle.take() || {
-            if !std::mem::replace(&mut self.waits, true) {
+
+        let mut taken = throttle.take();
+        if !taken {
+            if !self.waits {
+                self.waits = true;
                 throttle.begin_to_wait();
-                self.times += 1;
+                self.waits_begun += 1;
             }
-            throttle.take()
-        };
-        self.places += usize::from(taken);
+            // A place may have been released between the first try and the registration as waiting.
+            taken = throttle.take();
+        }
+
         if taken {
+            self.places += 1;
             self.stop_waiting();
         }
         taken
@@ -75,7 +80,7 @@ impl LimitShare {
     }
 
     pub(super) const fn take_waits(&mut self) -> u64 {
-        std::mem::replace(&mut self.times, 0)
+        std::mem::replace(&mut self.waits_begun, 0)
     }
 
     pub(super) fn request_rules(&self) -> Option<&RequestRules> {

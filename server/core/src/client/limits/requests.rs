@@ -1,8 +1,8 @@
 //! A bound for the requests at the core (upstream `RequestThrottler`).
 //!
-//! `globalOutstandingLimit` stops reading from busy connections but lets each have one request; with very many
-//! connections that is no bound. This limit is one: a request beyond it waits at its connection, with all requests
-//! behind it.
+//! `globalOutstandingLimit` stops reading from busy connections but lets each have one request; with very
+//! many connections that is no bound. This limit is one: a request beyond it waits at its connection, with
+//! all requests behind it.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -11,7 +11,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 pub struct RequestRules {
     /// `request_throttle_max_requests`, at least 1.
     pub max: usize,
-    /// `throttled_op_wait_time`, milliseconds: one that waited longer is not carried out but answered with `ThrottledOp`.
+    /// `throttled_op_wait_time`, milliseconds: one that waited longer is not carried out but answered with
+    /// `ThrottledOp`.
     pub op_wait_ms: Option<u64>,
     /// `request_stale_latency_check`: one that waited longer than its session's timeout costs the connection.
     pub drop_late: bool,
@@ -36,9 +37,9 @@ impl RequestThrottle {
         &self.rules
     }
 
-    /// True if a place is free and a connection waits for one. The caller then has to wake one such connection. Call
-    /// this after every
-    /// [`super::super::ClientConn::drive`], and after the end of a connection.
+    /// True if a place is free and a connection waits for one. The caller then has to wake one such
+    /// connection. Call this after every [`super::super::ClientConn::drive`], and after the end of a
+    /// connection.
     pub fn has_place_for_another(&self) -> bool {
         self.waiting.load(Ordering::SeqCst) > 0 && self.taken.load(Ordering::SeqCst) < self.rules.max
     }

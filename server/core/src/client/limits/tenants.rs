@@ -1,9 +1,8 @@
-//! The limits of single applications at one member. A connection belongs to an application by its `digest` identity.
-//! A *guest* is a connection with another login of the chroot's ACL. It belongs to the application from its first request in
-//! the chroot on. So an application cannot slow the clients of another by listing their login.
+//! The limits of single applications at one member. A connection belongs to an application by its `digest`
+//! identity. It may also be a [guest](crate::client::guest::TenantMembership) of one.
 //!
-//! A connection pays for a request after it has taken it, and then waits until the application's rate has covered
-//! all that was used up to that moment. So the connections of one application take turns.
+//! A connection pays for a request after it has taken it, and then waits until the application's rate has
+//! covered all that was used up to that moment. So the connections of one application take turns.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -114,6 +113,7 @@ impl Tenant {
         let TenantAccount { limits, counts, .. } = account;
         let next = account.requests.pay(requests, limits.requests_per_second, now);
         let next = next.max(account.bytes.pay(bytes, limits.bytes_per_second, now));
+
         counts.requests += requests;
         counts.bytes += bytes;
         counts.delayed += if next > now { requests } else { 0 };
@@ -134,6 +134,7 @@ pub struct TenantSpec {
 #[derive(Default, Debug)]
 struct TenantTable {
     by_identity: BTreeMap<String, Arc<Tenant>>,
+    /// For each guest, the applications that list it.
     hosts: BTreeMap<Id, Vec<Arc<Tenant>>>,
 }
 
@@ -156,11 +157,15 @@ impl Tenants {
             if account.limits != limits {
                 *account = TenantAccount { limits, counts: account.counts, ..TenantAccount::default() };
             }
+
             for identity in logins {
                 table.by_identity.entry(identity).or_insert_with(|| tenant.clone());
             }
-            guests.into_iter().for_each(|guest| table.hosts.entry(guest).or_default().push(tenant.clone()));
+            for guest in guests {
+                table.hosts.entry(guest).or_default().push(tenant.clone());
+            }
         }
+
         *self.table.write() = table;
         self.version.fetch_add(1, Ordering::Release);
     }
@@ -182,10 +187,15 @@ impl Tenants {
         ids.iter().filter(|id| &*id.scheme == "digest").find_map(|id| table.by_identity.get(&*id.id)).cloned()
     }
 
-    /// The first application that lists one of `ids` as a guest, and whose chroot passes `test`. A super user is no guest.
+    /// The first application that lists one of `ids` as a guest, and whose chroot passes `test`. A super user
+    /// is no guest.
     pub(in crate::client) fn host(&self, ids: &[Id], test: impl Fn(&str) -> bool) -> Option<Arc<Tenant>> {
         let table = self.table.read();
         let mut hosts = ids.iter().filter_map(|id| table.hosts.get(id)).flatten();
-        hosts.find(|host| test(&host.name)).filter(|_| ids.iter().all(|id| &*id.scheme != "super")).cloned()
+        let host = hosts.find(|host| test(&host.name))?;
+        if ids.iter().any(|id| &*id.scheme == "super") {
+            return None;
+        }
+        Some(host.clone())
     }
 }

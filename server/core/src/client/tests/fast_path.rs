@@ -25,10 +25,14 @@ fn a_request_that_may_take_long_and_all_behind_it_wait_for_the_end_of_the_fast_p
         assert!(rig.conn.begin_fast_path());
         let list = Request::GetChildren { path: "/".into(), watch: true };
         (1..).zip([get("/a", true), list]).for_each(|(xid, request)| rig.send(xid, &request));
-        assert_eq!((rig.xids(), rig.conn.needs_time()), (vec![1, 2], false));
+        assert_eq!((rig.xids(), rig.conn.must_leave_fast_path()), (vec![1, 2], false));
         rig.send(3, &long);
         rig.send(4, &set("/a"));
-        assert_eq!((rig.xids(), rig.sent(), rig.conn.needs_time()), (vec![], vec![], true), "{long:?}");
+        assert_eq!(
+            (rig.xids(), rig.sent(), rig.conn.must_leave_fast_path()),
+            (vec![], vec![], true),
+            "{long:?}"
+        );
         rig.conn.end_fast_path();
         rig.drive();
         assert_eq!([rig.xids(), rig.sent()].concat(), [3, 4], "{long:?}");
@@ -51,7 +55,7 @@ fn many_watches_of_a_closed_connection_go_as_long_work() {
     (0..3000)
         .for_each(|number| rig.send(1, &Request::Exists { path: format!("/{number}").into(), watch: true }));
     rig.conn.close(CloseReason::ByServer);
-    assert!(rig.shared.watches.lock().count_of(CONN) > 1000 && rig.conn.needs_time());
+    assert!(rig.shared.watches.lock().count_of(CONN) > 1000 && rig.conn.must_leave_fast_path());
     rig.conn.take_long_work().expect("long work").run();
     assert_eq!(rig.shared.watches.lock().count_of(CONN), 0);
 }
