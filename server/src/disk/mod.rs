@@ -333,7 +333,7 @@ impl Storage {
         self.metrics.sync_batch_size.record(group.count);
         if took >= self.config.fsync_warning {
             self.metrics.fsync_threshold_exceeded.add(1);
-            self.record.trouble(SlowPeriodKind::SlowFsync, took);
+            self.record.slow_period_ended(SlowPeriodKind::SlowFsync, took);
             warn!(
                 took_ms = took.as_millis() as u64,
                 "fsync of the transaction log was slow; see fsync.warningthresholdms"
