@@ -30,7 +30,8 @@ impl EnsembleIds {
         self.0.is_empty()
     }
 
-    pub(crate) fn add_to_vote(&self, config: Option<Bytes>) -> Option<Bytes> {
+    /// Appends the ids, as a comment, to the configuration that a vote carries.
+    pub(crate) fn append_to_config(&self, config: Option<Bytes>) -> Option<Bytes> {
         config.map(|text| {
             if self.is_empty() {
                 text
@@ -96,7 +97,7 @@ mod tests {
             ("", "a", true),
             ("a", "", true),
         ] {
-            let vote = ids(sender).add_to_vote(Some(Bytes::from("version=1")));
+            let vote = ids(sender).append_to_config(Some(Bytes::from("version=1")));
             assert_eq!(ids(receiver).check_vote(vote.as_deref()).is_ok(), fits, "{sender} {receiver}");
             let mut info = QuorumPacket {
                 kind: PacketType::FollowerInfo,
@@ -112,7 +113,7 @@ mod tests {
     #[test]
     fn the_line_in_a_vote_keeps_its_form_and_changes_no_configuration() {
         let text = "server.1=a:1:2:participant\nversion=1f";
-        let vote = ids("b,a").add_to_vote(Some(Bytes::from(text))).expect("a configuration");
+        let vote = ids("b,a").append_to_config(Some(Bytes::from(text))).expect("a configuration");
         assert_eq!(vote, format!("{text}\n#ensemble=a,b"));
         assert_eq!(
             (Membership::version_of(&vote), Membership::parse(&String::from_utf8_lossy(&vote))),

@@ -38,7 +38,7 @@ pub struct Members {
     /// The configuration in the last notification of a voter.
     announced: Mutex<Option<Bytes>>,
     /// The other end of each open connection between election ports.
-    seen_at: Mutex<BTreeMap<ServerId, IpAddr>>,
+    election_ips: Mutex<BTreeMap<ServerId, IpAddr>>,
 }
 
 impl Members {
@@ -58,7 +58,7 @@ impl Members {
 
     /// A member without a configuration.
     pub fn bare(my_id: ServerId) -> Self {
-        let (initial_line, home, given_ids, is_copy, known, client, secure_client, announced, seen_at) =
+        let (initial_line, home, given_ids, is_copy, known, client, secure_client, announced, election_ips) =
             Default::default();
         Self {
             my_id,
@@ -70,7 +70,7 @@ impl Members {
             client,
             secure_client,
             announced,
-            seen_at,
+            election_ips,
         }
     }
 
@@ -145,14 +145,14 @@ impl Members {
     }
 
     /// The address of a member, for as long as its election port is connected. Later it may belong to another host.
-    pub fn seen_at(&self, id: ServerId) -> Option<IpAddr> {
-        self.seen_at.lock().get(&id).copied()
+    pub fn election_ip(&self, id: ServerId) -> Option<IpAddr> {
+        self.election_ips.lock().get(&id).copied()
     }
 
-    pub fn set_seen_at(&self, id: ServerId, address: Option<IpAddr>) {
-        let mut seen_at = self.seen_at.lock();
-        seen_at.remove(&id);
-        seen_at.extend(address.map(|address| (id, address)));
+    pub fn set_election_ip(&self, id: ServerId, address: Option<IpAddr>) {
+        let mut election_ips = self.election_ips.lock();
+        election_ips.remove(&id);
+        election_ips.extend(address.map(|address| (id, address)));
     }
 
     /// Keeps the configuration that came with a notification.

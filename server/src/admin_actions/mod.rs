@@ -122,7 +122,7 @@ fn drain_report(reason: Option<&HaltReason>) -> DrainReport {
 }
 
 /// The election port, as [`AdminAction::Connect`] needs it.
-pub trait Caller: std::fmt::Debug + Send + Sync {
+pub trait ElectionDialer: std::fmt::Debug + Send + Sync {
     /// Opens a connection to member `to` if there is none, and tries `address` in addition to those of its name.
     fn connect(self: Arc<Self>, to: ServerId, address: IpAddr);
 }
@@ -132,7 +132,7 @@ pub trait Caller: std::fmt::Debug + Send + Sync {
 pub struct ActionHandler {
     driver: Handle,
     /// `None` for a standalone server.
-    election: Option<Arc<dyn Caller>>,
+    election: Option<Arc<dyn ElectionDialer>>,
     storage: StorageHandle,
     disk: Arc<StorageStatus>,
     shared: Arc<Shared>,
@@ -144,7 +144,7 @@ pub struct ActionHandler {
 
 impl ActionHandler {
     pub fn new(
-        (driver, election): (Handle, Option<Arc<dyn Caller>>),
+        (driver, election): (Handle, Option<Arc<dyn ElectionDialer>>),
         (storage, disk): (StorageHandle, Arc<StorageStatus>),
         shared: Arc<Shared>,
         config: &Config,

@@ -49,25 +49,25 @@ impl MemberDialer {
     /// # Errors
     /// The error of the last address; `TimedOut` if it did not answer.
     pub async fn connect(&self, addresses: &[HostPort], limit: Duration) -> io::Result<Stream> {
-        self.connect_seen(addresses, None, limit).await
+        self.connect_with_fallback(addresses, None, limit).await
     }
 
-    /// As [`Self::connect`], and also tries `seen_at`, from where the member has last called. DNS learns of a new pod seconds
-    /// after its start, and a cache keeps the old address for much longer.
+    /// As [`Self::connect`], and also tries `fallback_ip`, from where the member has last called. DNS learns
+    /// of a new pod seconds after its start, and a cache keeps the old address for much longer.
     ///
     /// # Errors
     /// As [`Self::connect`].
-    pub async fn connect_seen(
+    pub async fn connect_with_fallback(
         &self,
         addresses: &[HostPort],
-        seen_at: Option<IpAddr>,
+        fallback_ip: Option<IpAddr>,
         limit: Duration,
     ) -> io::Result<Stream> {
         let deadline = Instant::now() + limit;
         let mut last = io::Error::new(io::ErrorKind::NotFound, "no address to connect to");
         for (index, address) in addresses.iter().enumerate() {
             let until = Instant::now() + share(deadline, addresses.len() - index);
-            match self.connect_name(address, seen_at, until).await {
+            match self.connect_name(address, fallback_ip, until).await {
                 Ok(stream) => return Ok(stream),
                 Err(error) => last = io::Error::new(error.kind(), format!("{address}: {error}")),
             }
@@ -79,10 +79,11 @@ impl MemberDialer {
     async fn connect_name(
         &self,
         address: &HostPort,
-        seen_at: Option<IpAddr>,
+        fallback_ip: Option<IpAddr>,
         until: Instant,
     ) -> io::Result<Stream> {
-        let (seen, is_named) = (seen_at.map(|ip| SocketAddr::new(ip, address.port)), AtomicBool::new(false));
+        let (seen, is_named) =
+            (fallback_ip.map(|ip| SocketAddr::new(ip, address.port)), AtomicBool::new(false));
         let mut by_name = pin!(async {
             let found = within(until, resolve(address)).await?;
             is_named.store(seen.is_some_and(|seen| found.contains(&seen)), Ordering::Relaxed);

@@ -1,4 +1,7 @@
 //! Accepts the connections of the client port, and tells sessions from four-letter words.
+//!
+//! A connection beyond the limits gets no session, but still the answer to a word: see [`BeyondLimit`]. A
+//! connection within them must send its first bytes within `nio.sessionlessCnxnTimeout`.
 
 use std::collections::VecDeque;
 use std::io;
@@ -24,9 +27,9 @@ use crate::net::dial;
 use crate::net::stream::{Acceptor, Stream};
 use crate::tls::names::subject;
 
-/// Unsent bytes that the system may buffer for a client (`TCP_NOTSENT_LOWAT`); its default is megabytes. What the
-/// system buffers hides whether a slow client still reads its answers. A client that reads 16 KiB a second takes this
-/// much within the shortest session timeout.
+/// Unsent bytes that the system may buffer for a client (`TCP_NOTSENT_LOWAT`); its default is megabytes. What
+/// the system buffers hides whether a slow client still reads its answers. A client that reads 16 KiB a
+/// second takes this much within the shortest session timeout.
 const UNSENT_MAX: u32 = 64 << 10;
 const TOO_MANY_HANDSHAKES: &str =
     "too many TLS handshakes are in progress: raise netty.server.outstandingHandshake.limit";
@@ -38,28 +41,38 @@ impl ClientPort {
         if let Err(error) = SockRef::from(&listener).set_tcp_notsent_lowat(UNSENT_MAX) {
             warn!(%error, "client port: a client that reads slowly may count as silent");
         }
+
         let mut beyond_limit = BeyondLimit::default();
         loop {
             let (stream, remote) = dial::accept(&listener, "client port").await;
-            // Only a member in a pod has a token.
-            let local =
-                stream.local_addr().ok().filter(|_| self.admin.config.admin.acts_token_file.is_some());
-            let memory = self.admin.shared.memory.read().limit;
-            let least =
-                local.map_or(0, |local| crate::net::sidecar::allowance(remote.ip(), local.ip(), memory));
-            match self.connections.admit(canonical(remote), matches!(acceptor, Acceptor::Tls(_)), least) {
+            let allowance = self.sidecar_allowance(&stream, remote);
+            let is_secure = matches!(acceptor, Acceptor::Tls(_));
+            match self.connections.admit(canonical(remote), is_secure, allowance) {
                 Ok(admission) => {
-                    tokio::spawn(self.clone().connection(stream, acceptor.clone(), admission));
+                    tokio::spawn(self.clone().begin_connection(stream, acceptor.clone(), admission));
                 }
                 Err(why) => {
-                    let connection = self.clone().word_only(stream, acceptor.clone(), canonical(remote), why);
+                    let connection =
+                        self.clone().serve_word_only(stream, acceptor.clone(), canonical(remote), why);
                     beyond_limit.spawn(connection).await;
                 }
             }
         }
     }
 
-    async fn connection(self: Arc<Self>, socket: TcpStream, acceptor: Acceptor, admission: Admission) {
+    /// The [allowance](crate::net::sidecar::allowance) of the address `remote`. It is 0 outside of a pod.
+    fn sidecar_allowance(&self, socket: &TcpStream, remote: SocketAddr) -> usize {
+        // Only a member in a pod has a token.
+        if self.admin.config.admin.acts_token_file.is_none() {
+            return 0;
+        }
+        let Ok(local) = socket.local_addr() else { return 0 };
+        let memory = self.admin.shared.memory.read().limit;
+        crate::net::sidecar::allowance(remote.ip(), local.ip(), memory)
+    }
+
+    /// Reads the first four bytes, which tell what the client wants.
+    async fn begin_connection(self: Arc<Self>, socket: TcpStream, acceptor: Acceptor, admission: Admission) {
         let remote = admission.view.remote;
         let mut input = BytesMut::with_capacity(READ_LITTLE);
         let limit_ms = self.admin.config.client.sessionless_timeout;
@@ -74,34 +87,36 @@ impl ClientPort {
                 if error.kind() == io::ErrorKind::PermissionDenied {
                     self.connections.log_refusal(remote, &error.to_string());
                 }
-                return self.ended(remote, None, &CloseReason::PeerClosed(error.to_string()));
+                return self.report_end(remote, None, &CloseReason::PeerClosed(error.to_string()));
             }
-            Err(_) => return self.ended(remote, None, &CloseReason::HandshakeTimeout(limit_ms)),
+            Err(_) => return self.report_end(remote, None, &CloseReason::HandshakeTimeout(limit_ms)),
         };
+
         self.metrics.bytes_received.add(input.len() as u64);
         match words::classify(first) {
             FirstBytes::TelnetClose => {}
             FirstBytes::Word(word) => {
                 self.admin_thread.take_stream(&mut stream);
                 self.admin_thread.clone().spawn(async move {
-                    self.word(stream, remote, input, word).await;
+                    self.serve_word(stream, remote, input, word).await;
                     drop(admission);
                 });
             }
             FirstBytes::Foreign(why) => self.connections.log_refusal(remote, why),
-            FirstBytes::Frame => self.session(stream, admission, input),
+            FirstBytes::Frame => self.start_session(stream, admission, input),
         }
     }
 
-    fn session(self: Arc<Self>, stream: Stream, admission: Admission, input: BytesMut) {
+    fn start_session(self: Arc<Self>, stream: Stream, admission: Admission, input: BytesMut) {
         if let Err(error) = stream.socket().set_nodelay(true) {
             return debug!(remote = %admission.view.remote, %error, "client connection failed");
         }
+
         let now = self.clock.now();
         let ip = admission.view.remote.ip();
         let config = self.config.read().clone();
         let mut conn = ClientConn::new(admission.conn, ip, config, self.shared.clone(), now);
-        if let Err(error) = self.introduce(&mut conn, &stream) {
+        if let Err(error) = self.identify_client(&mut conn, &stream) {
             return warn!(remote = %admission.view.remote, error = format!("{error:#}"), "client refused");
         }
         ClientConnection::start(self, stream, conn, admission, input);
@@ -122,15 +137,17 @@ impl ClientPort {
         if let Some(handshake) = handshake {
             handshake.succeed();
         }
+
         if let Stream::Plain(socket) = &stream {
-            let local = socket.peer_addr().is_ok_and(|remote| remote.ip().to_canonical().is_loopback());
-            if local { &self.metrics.plain_local } else { &self.metrics.plain_remote }.add(1);
+            let is_local = socket.peer_addr().is_ok_and(|remote| remote.ip().to_canonical().is_loopback());
+            let counter = if is_local { &self.metrics.plain_local } else { &self.metrics.plain_remote };
+            counter.add(1);
         }
         Ok(stream)
     }
 
     /// Gives the connection the identity in the certificate of the client, and a SASL login if there is one.
-    fn introduce(&self, conn: &mut ClientConn, stream: &Stream) -> anyhow::Result<()> {
+    fn identify_client(&self, conn: &mut ClientConn, stream: &Stream) -> anyhow::Result<()> {
         if let Some(certificate) = stream.peer_certificates().first() {
             let ids = certificate_ids(&subject(certificate)?, &self.admin.config.peer.rules);
             conn.introduce(ids).map_err(|_| anyhow::anyhow!("the subject of its certificate is too long"))?;
@@ -142,7 +159,8 @@ impl ClientPort {
     }
 }
 
-/// The address as ACLs and limits expect it: a socket for IPv6 and IPv4 shows IPv4 clients as mapped addresses.
+/// The address as ACLs and limits expect it: a socket for IPv6 and IPv4 shows IPv4 clients as mapped
+/// addresses.
 fn canonical(remote: SocketAddr) -> SocketAddr {
     SocketAddr::new(remote.ip().to_canonical(), remote.port())
 }
@@ -158,18 +176,20 @@ pub(super) async fn first_bytes(stream: &mut Stream, input: &mut BytesMut) -> io
     }
 }
 
-/// Connections of one listening socket. They use the file descriptors that the server keeps from clients.
+/// The most connections in one [`BeyondLimit`]. They use the file descriptors that the server keeps from
+/// clients.
 const CONNECTIONS_MAX: usize = 16;
 
-/// Connections to a client port beyond `maxClientCnxns` or `maxCnxns`. They get no session, but they get the answer to
-/// a four-letter word: otherwise a liveness probe would restart a server that is only full.
+/// Connections to a client port beyond `maxClientCnxns` or `maxCnxns`. They get no session, but they get the
+/// answer to a four-letter word: otherwise a liveness probe would restart a server that is only full.
 ///
 /// The tasks of these connections, oldest first.
 #[derive(Debug, Default)]
 pub(super) struct BeyondLimit(VecDeque<JoinHandle<()>>);
 
 impl BeyondLimit {
-    /// Runs `connection`. If no slot is free, it replaces the oldest one, so silent clients cannot keep a probe out.
+    /// Runs `connection`. If no slot is free, it replaces the oldest one, so silent clients cannot keep a
+    /// probe out.
     pub(super) async fn spawn(&mut self, connection: impl Future<Output = ()> + Send + 'static) {
         if self.0.len() >= CONNECTIONS_MAX {
             // In a burst, the other tasks have not run yet.

@@ -1,5 +1,5 @@
-//! The port for clients (upstream `NIOServerCnxnFactory`): what all its connections share. `super::accept` opens them, and
-//! `super::session` serves each one.
+//! The port for clients (upstream `NIOServerCnxnFactory`): what all its connections share. `super::accept`
+//! opens them, and `super::session` serves each one.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -35,8 +35,8 @@ pub struct ClientPort {
     /// The thread that answers four-letter words.
     pub admin_thread: AdminThread,
     pub clock: Clock,
-    /// Requests in flight at which connections that have any stop reading (`globalOutstandingLimit`, divided among the
-    /// other members of a quorum as upstream divides it).
+    /// Requests in flight at which connections that have any stop reading (`globalOutstandingLimit`, divided
+    /// among the other members of a quorum as upstream divides it).
     pub outstanding_limit: usize,
     /// Wakes a connection that waits because `request_throttle_max_requests` are in flight.
     pub request_slot_freed: Notify,
@@ -53,21 +53,23 @@ impl ClientPort {
         }
     }
 
-    /// Upstream's `shouldThrottle`: true if too many requests are in flight in all. Connections that have some of
-    /// them then stop reading.
+    /// Upstream's `shouldThrottle`: true if too many requests are in flight in all. Connections that have
+    /// some of them then stop reading.
     pub(super) fn is_overloaded(&self) -> bool {
         self.connections.outstanding() > self.outstanding_limit
     }
 
     /// Counts and logs the end of a connection.
-    pub(super) fn ended(&self, remote: SocketAddr, session: Option<SessionId>, reason: &CloseReason) {
+    pub(super) fn report_end(&self, remote: SocketAddr, session: Option<SessionId>, reason: &CloseReason) {
         self.metrics.connection_ended(reason);
+
         let is_usual = match reason {
             CloseReason::SessionClosed | CloseReason::Handoff => true,
             // A session that loses its connection may expire next.
             CloseReason::PeerClosed(_) | CloseReason::ByServer => session.is_none(),
             _ => false,
         };
+
         let session = session.map(tracing::field::display);
         match reason {
             _ if is_usual => debug!(session, %remote, %reason, "client connection closed"),

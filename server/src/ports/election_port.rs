@@ -1,10 +1,16 @@
-//! Connections between election ports (upstream `QuorumCnxManager`).
+//! Carries votes between the election ports of the members (upstream `QuorumCnxManager`).
 //!
-//! Each pair of members has one connection. The member with the larger id keeps the connection that it opened. It
-//! closes a connection that the other member opened, and dials back. Only the newest notification for each member
-//! matters, so each queue holds one (at most [`zk_jute::election::MAX_FRAME_LEN`] bytes for each of at most
-//! `MAX_PEERS` members). A new connection sends the last notification again, because it may have been lost with the
-//! old connection.
+//! - **Each pair of members has one connection.** The member with the larger id keeps the connection that it
+//!   opened. It closes a connection that the other member opened, and dials back.
+//! - **Only the newest vote for a member is kept**, so at most [`zk_jute::election::MAX_FRAME_LEN`] bytes
+//!   wait for each of at most `MAX_PEERS` members. A new connection sends the last vote again, because it may
+//!   have been lost with the old connection.
+//! - **A member is dialled by its name, and perhaps at a fallback address**, because DNS learns of a new pod
+//!   late. The fallback is the address from which that member has just called, or one that an admin action
+//!   names. While a connection is open, the quorum port uses its other end in the same way: see
+//!   [`Members::election_ip`].
+//! - **No vote of another ensemble reaches the core.** The configuration in a vote carries the ids of the
+//!   sender's ensemble. If both members have ids and share none, the connection ends.
 
 use std::collections::HashMap;
 use std::io;
@@ -28,7 +34,7 @@ use zk_jute::election::{
 use zk_jute::{ServerId, Writer};
 
 use super::sasl;
-use crate::admin_actions::Caller;
+use crate::admin_actions::ElectionDialer;
 use crate::config::{HostPort, NetConfig, server_line};
 use crate::handle::Handle;
 use crate::members::Members;
@@ -41,8 +47,8 @@ use crate::tls::is_abandoned;
 const MAX_PEERS: usize = 512;
 /// How long a connection may take to send its initial message.
 const INITIAL_MESSAGE_LIMIT: Duration = Duration::from_secs(10);
-/// After this time a vote starts another dial beside the open one, and a connection whose data is not acknowledged ends.
-/// TCP retries at growing intervals, so it would notice the end of an outage late.
+/// After this time a vote starts another dial beside the open one, and a connection whose data is not
+/// acknowledged ends. TCP retries at growing intervals, so it would notice the end of an outage late.
 const RETRY_AFTER: Duration = Duration::from_millis(900);
 /// The id that an observer without one sends (upstream `QuorumPeer.OBSERVER_ID`).
 const ANONYMOUS_OBSERVER: i64 = i64::MAX;
@@ -59,7 +65,8 @@ pub struct ElectionPort {
     driver: Handle,
     record: Arc<Record>,
     peers: Mutex<HashMap<ServerId, Arc<Peer>>>,
-    anonymous: AtomicI64,
+    /// Observers without an id get negative ones, counting down.
+    next_anonymous_id: AtomicI64,
     runtime: tokio::runtime::Handle,
 }
 
@@ -75,33 +82,41 @@ struct Peer {
 
 #[derive(Debug, Default)]
 struct PeerState {
+    /// The newest vote, until the writer takes it.
     pending: Option<Bytes>,
+    /// A new connection repeats this, unless a vote is pending.
     last_sent: Option<Bytes>,
     /// Number of the connection in use.
     connected: Option<u64>,
-    /// When the last dial began, until a dial ends. Bound of the dials: one for each [`RETRY_AFTER`] of `cnxTimeout`.
-    dialling: Option<Instant>,
-    /// Why the last dial failed. The log has each cause once, because an observer dials several times a second.
-    failure: Option<String>,
+    /// When the last dial began, until a dial ends. Votes begin at most one dial in each [`RETRY_AFTER`].
+    dialling_since: Option<Instant>,
+    /// Why the last dial failed. The log has each cause once, because an observer dials several times a
+    /// second.
+    last_failure: Option<String>,
 }
 
 impl PeerState {
     /// True if the caller must dial.
-    fn begins_dial(&mut self) -> bool {
-        let due =
-            self.connected.is_none() && self.dialling.is_none_or(|since| since.elapsed() >= RETRY_AFTER);
+    fn begin_dial_if_due(&mut self) -> bool {
+        let due = self.connected.is_none()
+            && self.dialling_since.is_none_or(|since| since.elapsed() >= RETRY_AFTER);
         if due {
-            self.dialling = Some(Instant::now());
+            self.dialling_since = Some(Instant::now());
         }
         due
     }
 }
 
-impl Caller for ElectionPort {
+impl ElectionDialer for ElectionPort {
     fn connect(self: Arc<Self>, to: ServerId, address: IpAddr) {
         let addresses = self.addresses(to);
-        let peer = if to == self.my_id || addresses.is_empty() { None } else { self.peer(to) };
-        if let Some(peer) = peer.filter(|peer| peer.state.lock().connected.is_none()) {
+        if to == self.my_id || addresses.is_empty() {
+            return;
+        }
+
+        let Some(peer) = self.peer(to) else { return };
+        let is_connected = peer.state.lock().connected.is_some();
+        if !is_connected {
             self.spawn_dial(to, peer, addresses, Some(address));
         }
     }
@@ -126,7 +141,7 @@ impl ElectionPort {
             driver,
             record,
             peers: Mutex::default(),
-            anonymous: AtomicI64::new(-1),
+            next_anonymous_id: AtomicI64::new(-1),
             runtime,
         })
     }
@@ -136,7 +151,7 @@ impl ElectionPort {
         loop {
             let (socket, from) = dial::accept(&listener, "election port").await;
             let port = self.clone();
-            tokio::spawn(async move { port.accepted(socket, from).await });
+            tokio::spawn(async move { port.accept(socket, from).await });
         }
     }
 
@@ -145,17 +160,20 @@ impl ElectionPort {
         if to == self.my_id {
             return;
         }
-        let config = self.members.ensemble_ids().add_to_vote(notification.config.clone());
-        let (notification, mut bytes) = (Notification { config, ..notification.clone() }, Vec::new());
+
+        let config = self.members.ensemble_ids().append_to_config(notification.config.clone());
+        let notification = Notification { config, ..notification.clone() };
+        let mut bytes = Vec::new();
         frame(&Writer::build(|w| notification.encode(w)), &mut bytes);
+
         let Some(peer) = self.peer(to) else { return };
-        let dial = {
+        let must_dial = {
             let mut state = peer.state.lock();
             state.pending = Some(bytes.into());
-            state.begins_dial()
+            state.begin_dial_if_due()
         };
         peer.wake.notify_one();
-        if dial {
+        if must_dial {
             self.spawn_dial(to, peer, self.addresses(to), None);
         }
     }
@@ -165,17 +183,16 @@ impl ElectionPort {
     }
 
     /// The initial message that this member sends on a connection it opens.
-    fn hello(&self) -> Bytes {
+    fn initial_message(&self) -> Bytes {
         let mine = self.members.own_line().map_or_else(Vec::new, |line| line.election);
-        let (protocol_version, sent) = match self.multi_address {
-            true => (PROTOCOL_VERSION_V2, mine.len()),
-            false => (PROTOCOL_VERSION_V1, 1),
-        };
-        let addresses = mine.iter().take(sent).map(ToString::to_string).collect();
-        let hello = InitialMessage { protocol_version, sid: self.my_id, addresses };
-        Writer::build(|w| hello.encode(w))
+        let (protocol_version, address_count) =
+            if self.multi_address { (PROTOCOL_VERSION_V2, mine.len()) } else { (PROTOCOL_VERSION_V1, 1) };
+        let addresses = mine.iter().take(address_count).map(ToString::to_string).collect();
+        let message = InitialMessage { protocol_version, sid: self.my_id, addresses };
+        Writer::build(|w| message.encode(w))
     }
 
+    /// The entry of a member, which is created if necessary. `None` if there are too many.
     fn peer(&self, id: ServerId) -> Option<Arc<Peer>> {
         let mut peers = self.peers.lock();
         if peers.len() >= MAX_PEERS && !peers.contains_key(&id) {
@@ -185,40 +202,46 @@ impl ElectionPort {
         Some(peers.entry(id).or_default().clone())
     }
 
+    /// Dials `to` in a task of its own, which then serves the connection if this member is the one to keep
+    /// it.
     fn spawn_dial(
         self: &Arc<Self>,
         to: ServerId,
         peer: Arc<Peer>,
         addresses: Vec<HostPort>,
-        seen_at: Option<IpAddr>,
+        fallback_ip: Option<IpAddr>,
     ) {
         let port = self.clone();
         let mut connections = peer.generation.subscribe();
         self.runtime.spawn(async move {
             let opened = tokio::select! {
-                opened = port.open(&addresses, seen_at) => opened,
+                opened = port.open(&addresses, fallback_ip) => opened,
                 // Another dial was faster, or the other member has asked for a new one.
                 _ = connections.changed() => return,
             };
+
             let failure = opened.as_ref().err().map(ToString::to_string);
             // The library for TLS reports a certificate that it does not trust as invalid data.
             let is_handshake = opened.as_ref().is_err_and(|error| {
                 matches!(error.kind(), io::ErrorKind::PermissionDenied | io::ErrorKind::InvalidData)
             });
-            port.record.dialled(to.0, failure.as_deref().filter(|_| is_handshake));
-            let known = {
+            let handshake_error = if is_handshake { failure.as_deref() } else { None };
+            port.record.dial_ended(to.0, handshake_error);
+
+            let is_logged_already = {
                 let mut state = peer.state.lock();
-                state.dialling = None;
+                state.dialling_since = None;
                 if failure.is_some() && state.connected.is_none() {
                     port.driver.input(Input::Unreachable(to));
                 }
-                std::mem::replace(&mut state.failure, failure.clone()) == failure
+                std::mem::replace(&mut state.last_failure, failure.clone()) == failure
             };
+
             match opened {
                 // The member with the larger id closes this connection and dials back.
                 Ok(_) if to > port.my_id => debug!(peer = to.0, "election port: the peer will dial back"),
                 Ok((stream, received)) => port.run(to, peer, stream, received).await,
-                Err(_) if known => {}
+                Err(_) if is_logged_already => {}
                 Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
                     warn!(peer = to.0, %error, "election port: no connection");
                 }
@@ -227,18 +250,25 @@ impl ElectionPort {
         });
     }
 
-    /// Connects and sends the initial message in one segment, because upstream reads the address with a single
-    /// `read`. Returns the connection with what the other member has sent already.
-    async fn open(&self, addresses: &[HostPort], seen_at: Option<IpAddr>) -> io::Result<(Stream, BytesMut)> {
-        let mut stream = self.transport.dialer.connect_seen(addresses, seen_at, self.connect_timeout).await?;
-        stream.write_all(&self.hello()).await?;
+    /// Connects and sends the initial message in one segment, because upstream reads the address with a
+    /// single `read`. Returns the connection with what the other member has sent already.
+    async fn open(
+        &self,
+        addresses: &[HostPort],
+        fallback_ip: Option<IpAddr>,
+    ) -> io::Result<(Stream, BytesMut)> {
+        let mut stream =
+            self.transport.dialer.connect_with_fallback(addresses, fallback_ip, self.connect_timeout).await?;
+        stream.write_all(&self.initial_message()).await?;
         stream.flush().await?;
+
         let host = addresses.first().map_or("", |address| &address.host);
         let received = sasl::log_in(self.transport.login.as_ref(), &mut stream, host).await?;
         Ok((stream, received))
     }
 
-    async fn accepted(self: Arc<Self>, socket: TcpStream, from: SocketAddr) {
+    /// Finds out who has dialled, and then serves the connection or dials back.
+    async fn accept(self: Arc<Self>, socket: TcpStream, from: SocketAddr) {
         if let Err(error) = socket.set_nodelay(true) {
             debug!(remote = %from, %error, "election port: handshake failed");
         }
@@ -250,6 +280,7 @@ impl ElectionPort {
             }
             Err(error) => return refused("election port", from, &error),
         };
+
         let mut received = BytesMut::with_capacity(256);
         let message = match timeout(INITIAL_MESSAGE_LIMIT, read_initial(&mut stream, &mut received)).await {
             Ok(Ok(message)) => message,
@@ -259,21 +290,26 @@ impl ElectionPort {
             Ok(Err(error)) => return debug!(remote = %from, %error, "election port: handshake failed"),
             Err(_) => return debug!(remote = %from, "election port: no initial message"),
         };
+
         let (login, hosts) = (self.transport.login.as_ref(), || self.members.hosts());
         if let Err(error) = sasl::authenticate_peer(login, &mut stream, &mut received, hosts).await {
             return refused("election port", from, &error);
         }
+
         let sid = match message.sid {
-            ServerId(ANONYMOUS_OBSERVER) => ServerId(self.anonymous.fetch_sub(1, Ordering::Relaxed)),
+            ServerId(ANONYMOUS_OBSERVER) => ServerId(self.next_anonymous_id.fetch_sub(1, Ordering::Relaxed)),
             sid => sid,
         };
         if sid == self.my_id {
             return warn!(remote = %from, peer = sid.0, "election port: two servers share an id");
         }
+
+        // An observer without an id has no server line, so it keeps the connection that it opened.
         let Some(peer) = self.peer(sid) else { return };
         if sid < self.my_id && sid.0 >= 0 {
             return self.hang_up_and_dial_back(sid, peer, stream, message).await;
         }
+
         info!(peer = sid.0, remote = %from, "election port: connected");
         self.run(sid, peer, stream, received).await;
     }
@@ -285,22 +321,26 @@ impl ElectionPort {
         stream: Stream,
         message: InitialMessage,
     ) {
-        let seen_at = dial::other_machine(stream.socket());
+        let fallback_ip = dial::other_machine(stream.socket());
         drop(stream);
+
+        // The addresses that the member announces come first. This member's configuration may not have its
+        // line yet.
         let mut addresses: Vec<HostPort> =
             message.addresses.iter().filter_map(|text| server_line::parse_host_port(text).ok()).collect();
         addresses.retain(|address| !address.is_wildcard());
         addresses.extend(self.addresses(sid));
-        let dial = {
+
+        let must_dial = {
             let mut state = peer.state.lock();
             // The other member has closed its old connection, or it would not have opened another.
-            (state.connected, state.dialling) = (None, None);
-            self.members.set_seen_at(sid, None);
+            (state.connected, state.dialling_since) = (None, None);
+            self.members.set_election_ip(sid, None);
             peer.generation.send_modify(|generation| *generation += 1);
-            state.begins_dial()
+            state.begin_dial_if_due()
         };
-        if dial {
-            self.spawn_dial(sid, peer, addresses, seen_at);
+        if must_dial {
+            self.spawn_dial(sid, peer, addresses, fallback_ip);
         }
     }
 
@@ -311,17 +351,19 @@ impl ElectionPort {
             let mut state = peer.state.lock();
             peer.generation.send_modify(|generation| *generation += 1);
             let generation = *peer.generation.borrow();
-            (state.connected, state.dialling) = (Some(generation), None);
-            self.members.set_seen_at(sid, dial::other_machine(stream.socket()));
+            (state.connected, state.dialling_since) = (Some(generation), None);
+            self.members.set_election_ip(sid, dial::other_machine(stream.socket()));
             if state.pending.is_none() {
                 state.pending = state.last_sent.clone();
             }
             generation
         };
         peer.wake.notify_one();
+
         if let Err(error) = SockRef::from(stream.socket()).set_tcp_user_timeout(Some(RETRY_AFTER)) {
             debug!(peer = sid.0, %error, "election port: cannot set a socket option");
         }
+
         let remote = stream.socket().peer_addr();
         let (read, write) = stream.into_split();
         let ended = tokio::select! {
@@ -330,7 +372,8 @@ impl ElectionPort {
             // This also ends a read or write that the other member blocks.
             _ = newest.wait_for(|newest| *newest != generation) => Err(replaced()),
         };
-        let was_silent = ended.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::TimedOut);
+
+        let timed_out = ended.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::TimedOut);
         match (ended, remote) {
             (Err(error), Ok(remote)) if error.kind() == io::ErrorKind::PermissionDenied => {
                 refused("election port", remote, &error);
@@ -338,21 +381,31 @@ impl ElectionPort {
             (Err(error), _) => debug!(peer = sid.0, %error, "election port: connection ended"),
             (Ok(()), _) => {}
         }
+
         let mut state = peer.state.lock();
-        if state.connected == Some(generation) {
-            state.connected = None;
-            self.members.set_seen_at(sid, None);
-            // Under the lock, so that it comes before the votes of the next connection.
-            if !was_silent {
-                self.driver.input(Input::Unreachable(sid));
-            }
-            drop(state);
-            if self.members.line(sid).is_none() {
-                self.peers.lock().remove(&sid);
-            }
+        let is_replaced = state.connected != Some(generation);
+        if is_replaced {
+            return;
+        }
+        state.connected = None;
+        self.members.set_election_ip(sid, None);
+
+        // An election does not wait for an unreachable member, and a timeout does not show that the member
+        // has stopped. The report is sent under the lock, so that it comes before the votes of the next
+        // connection.
+        if !timed_out {
+            self.driver.input(Input::Unreachable(sid));
+        }
+        drop(state);
+
+        // Otherwise each observer without an id would take one of the `MAX_PEERS` entries for good.
+        if self.members.line(sid).is_none() {
+            self.peers.lock().remove(&sid);
         }
     }
 
+    /// Hands each vote to the driver. Returns only with an error, which a vote of another ensemble causes
+    /// too.
     async fn read_loop(&self, sid: ServerId, mut read: ReadHalf, mut received: BytesMut) -> io::Result<()> {
         loop {
             while let Some((body, len)) = try_unframe(&received).map_err(invalid)? {
@@ -366,6 +419,7 @@ impl ElectionPort {
                     Err(error) => warn!(peer = sid.0, %error, "election port: message ignored"),
                 }
             }
+
             // Bounded by the frame limit: `try_unframe` refuses a longer frame by its length.
             if read.read_buf(&mut received).await? == 0 {
                 return Err(io::ErrorKind::UnexpectedEof.into());
@@ -374,6 +428,7 @@ impl ElectionPort {
     }
 }
 
+/// Sends each pending vote, until the connection fails or is replaced.
 async fn write_loop(peer: &Peer, generation: u64, mut write: WriteHalf) -> io::Result<()> {
     loop {
         let next = {
@@ -387,6 +442,7 @@ async fn write_loop(peer: &Peer, generation: u64, mut write: WriteHalf) -> io::R
             }
             next
         };
+
         match next {
             Some(bytes) => {
                 write.write_all(&bytes).await?;

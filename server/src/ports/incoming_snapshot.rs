@@ -1,4 +1,5 @@
-//! Takes in the stream of a SNAP, away from the loop. It builds the tree as a start does, and another thread writes the file.
+//! Takes in the stream of a SNAP, away from the loop. It builds the tree as a start does, and another thread
+//! writes the file.
 
 use std::io;
 use std::sync::mpsc::{SyncSender, sync_channel};
@@ -17,13 +18,14 @@ use crate::disk::loader::ParallelLoader;
 /// Bytes that the reader gathers at most before it hands them over.
 pub(super) const CHUNK: usize = 256 << 10;
 /// Chunks that may wait for the disk.
-const UNWRITTEN: usize = 4;
+const UNWRITTEN_CHUNKS_MAX: usize = 4;
 
 /// Its methods block.
 pub(super) struct IncomingSnapshot {
     zxid: Zxid,
     decoder: SnapshotDecoder,
     loader: ParallelLoader,
+    /// The queue to the thread that writes the file, and that thread.
     file: Option<(SyncSender<ReceivedPart>, JoinHandle<()>)>,
 }
 
@@ -31,8 +33,8 @@ impl IncomingSnapshot {
     /// Without `store`, it writes no file.
     pub(super) fn new(link: LinkId, zxid: Zxid, limit: usize, store: Option<StoreConfig>) -> Self {
         let file = store.and_then(|store| {
-            let (parts, given) = sync_channel(UNWRITTEN);
-            let write = move || receive_snapshot(&FileDisk, &store, (link.0, zxid), given.into_iter());
+            let (parts, queue) = sync_channel(UNWRITTEN_CHUNKS_MAX);
+            let write = move || receive_snapshot(&FileDisk, &store, (link.0, zxid), queue.into_iter());
             Some((parts, thread::Builder::new().name("receive".to_owned()).spawn(write).ok()?))
         });
         Self { zxid, decoder: SnapshotDecoder::with_limit(limit), loader: ParallelLoader::new(), file }
@@ -49,10 +51,11 @@ impl IncomingSnapshot {
                 None => break None,
             }
         };
-        let own = chunk.slice(..chunk.len() - rest.as_ref().map_or(0, Vec::len));
+
+        let snapshot_bytes = chunk.slice(..chunk.len() - rest.as_ref().map_or(0, Vec::len));
         if let Some((parts, _)) = &self.file {
             // A writer that has given up takes nothing.
-            drop(parts.send(ReceivedPart::Bytes(own)));
+            drop(parts.send(ReceivedPart::Bytes(snapshot_bytes)));
         }
         Ok(rest)
     }

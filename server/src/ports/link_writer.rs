@@ -1,4 +1,5 @@
-//! Sends the part of a link's queue that the socket did not take at once, and reports to the driver that a long transfer makes progress.
+//! Sends the part of a link's queue that the socket did not take at once, and reports to the driver that a
+//! long transfer makes progress.
 
 use std::future::poll_fn;
 use std::io;
@@ -14,8 +15,8 @@ const CHUNKS_PER_TIME_SLICE: usize = 4;
 
 /// Sends what is queued on `link` until the link is closed or fails.
 ///
-/// A peer that does not read can block this without end, also after [`Link::close`], so the caller must give it up after a
-/// while.
+/// A peer that does not read can block this without end, also after [`Link::close`], so the caller must give
+/// it up after a while.
 ///
 /// # Errors
 /// The socket failed.
@@ -31,8 +32,8 @@ pub(super) async fn run(link: &Link, mut progress: ProgressReporter) -> io::Resu
     Ok(())
 }
 
-/// Reports to the driver at intervals that a long transfer makes progress. Without the reports, the leader or learner
-/// would take the silence of the other side for a failure.
+/// Reports to the driver at intervals that a long transfer makes progress. Without the reports, the leader or
+/// learner would take the silence of the other side for a failure.
 #[derive(Debug)]
 pub(super) struct ProgressReporter {
     id: LinkId,
@@ -40,7 +41,8 @@ pub(super) struct ProgressReporter {
     last: Instant,
 }
 
-/// Time between two reports. It must be well below `initLimit`, which the operator allows to be as short as 50 ms.
+/// Time between two reports. It must be well below `initLimit`, which the operator allows to be as short as
+/// 50 ms.
 const PROGRESS_EVERY: Duration = Duration::from_millis(10);
 
 impl ProgressReporter {

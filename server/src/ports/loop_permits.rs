@@ -1,7 +1,8 @@
-//! Decides which client connections run on the loop. A *permit* for the loop saves each write two changes of thread.
+//! Decides which client connections run on the [loop](crate::driver). Only those with a `LoopPermit` do.
 //!
-//! Only a client that waits for each write gains from that. The loop also sends the heartbeats, so the permits are few, and a
-//! connection gives its permit up before long work. If the loop fills a whole core, some connections go back to the other cores.
+//! That saves each write two changes of thread, but only a client that waits for each write gains from it.
+//! The loop also sends the heartbeats, so the permits are few, and a connection gives its permit up before
+//! long work. If the loop fills a whole core, some connections go back to the other cores.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,17 +16,21 @@ use crate::clock::processor_time;
 const PERMITS_MOST: usize = 128;
 /// Connections on the loop measure it, so some always stay.
 const PERMITS_LEAST: usize = 4;
-/// Percent of a core. Above the first share, the loop loses a quarter of its permits. Below the second, it gains some.
+/// Percent of a core. Above the first share, the loop loses a quarter of its permits. Below the second, it
+/// gains some.
 const BUSY_PERCENT: u128 = 92;
 const SPARE_PERCENT: u128 = 80;
 /// A connection is judged by its requests in this time, so it moves at most twice in it.
 const WINDOW_MS: u64 = 100;
-/// The writes in one window that earn a permit, and the reads for each write that still allow that. Twice as many end the permit.
+/// The writes in one window that earn a permit, and the reads for each write that still allow that. Twice as
+/// many end the permit.
 const WRITES_LEAST: u64 = 4;
 const READS_MOST: u64 = 4;
-/// The writes that a connection may hand over at once, on average, to earn a permit. Twice as many end the permit.
+/// The writes that a connection may hand over at once, on average, to earn a permit. Twice as many end the
+/// permit.
 const BATCH_MOST: u64 = 2;
-/// A connection gives its permit up at its first time slice after this time without a write. A ping causes such a slice.
+/// A connection gives its permit up at its first time slice after this time without a write. A ping causes
+/// such a slice.
 const IDLE_MS: u64 = 1_000;
 /// Requests on the fast path can take long too, such as reads under an ACL with thousands of entries.
 const LONG_TIME_SLICE_MS: u64 = 5;
@@ -39,10 +44,12 @@ struct PermitBudget {
 }
 
 impl PermitBudget {
+    /// Adapts the number of permits to the load of the loop, at most once in a window.
     fn measure(&mut self, now: Instant, processor_time: impl FnOnce() -> Duration) {
         if now.ms_since(self.measured.0) < WINDOW_MS {
             return;
         }
+
         let (then, before) = std::mem::replace(&mut self.measured, (now, processor_time()));
         let percent = 100 * self.measured.1.saturating_sub(before).as_nanos() / now.until(then).as_nanos();
         if percent > BUSY_PERCENT {
@@ -53,7 +60,7 @@ impl PermitBudget {
     }
 }
 
-/// The permit is free again when this is dropped.
+/// The right of one connection to run on the loop. It is free again when this is dropped.
 pub(super) struct LoopPermit(Arc<Mutex<PermitBudget>>);
 
 impl LoopPermit {
@@ -87,10 +94,11 @@ impl LoopPermits {
 
     pub(super) fn take(&self) -> Option<LoopPermit> {
         let mut budget = self.budget.lock();
-        (budget.taken < budget.most).then(|| {
-            budget.taken += 1;
-            LoopPermit(self.budget.clone())
-        })
+        if budget.taken >= budget.most {
+            return None;
+        }
+        budget.taken += 1;
+        Some(LoopPermit(self.budget.clone()))
     }
 
     pub(super) const fn runtime(&self, permit: Option<&LoopPermit>) -> &Handle {
@@ -105,14 +113,14 @@ pub(super) struct ConnectionActivity {
     requests: u64,
     writes: u64,
     batches: u64,
-    needed_time: bool,
+    had_long_work: bool,
     /// The end of the last window with a write.
     last_write: Instant,
 }
 
 impl ConnectionActivity {
     pub(super) const fn new(now: Instant) -> Self {
-        Self { since: now, requests: 0, writes: 0, batches: 0, needed_time: false, last_write: now }
+        Self { since: now, requests: 0, writes: 0, batches: 0, had_long_work: false, last_write: now }
     }
 
     pub(super) const fn received(&mut self, requests: u64) {
@@ -124,31 +132,35 @@ impl ConnectionActivity {
         self.batches += 1;
     }
 
-    pub(super) const fn needed_time(&mut self) {
-        self.needed_time = true;
+    pub(super) const fn note_long_work(&mut self) {
+        self.had_long_work = true;
     }
 
     /// Whether the connection should have a permit after its time slice from `began` until `now`.
     pub(super) fn wants_permit(&mut self, began: Instant, now: Instant, is_on_loop: bool) -> bool {
-        self.needed_time |= now.ms_since(began) >= LONG_TIME_SLICE_MS;
+        self.had_long_work |= now.ms_since(began) >= LONG_TIME_SLICE_MS;
         let window_ms = now.ms_since(self.since);
         if window_ms < WINDOW_MS {
-            return is_on_loop && !self.needed_time;
+            return is_on_loop && !self.had_long_work;
         }
-        let Self { requests, writes, batches, needed_time, last_write, .. } =
+
+        let Self { requests, writes, batches, had_long_work, last_write, .. } =
             std::mem::replace(self, Self::new(now));
         if writes == 0 {
             self.last_write = last_write;
         }
+
+        // It takes more to earn a permit than to keep one, so that a connection near a limit does not move
+        // back and forth.
         let reads = requests.saturating_sub(writes);
         let writes_enough = if is_on_loop {
             reads <= 2 * READS_MOST * (writes + 1) && now.ms_since(self.last_write) < IDLE_MS
         } else {
             reads <= READS_MOST * writes && writes >= WRITES_LEAST * (window_ms / WINDOW_MS)
         };
-        writes_enough
-            && !needed_time
-            && writes <= batches * if is_on_loop { 2 * BATCH_MOST } else { BATCH_MOST }
+        let batch_most = if is_on_loop { 2 * BATCH_MOST } else { BATCH_MOST };
+        let waits_for_each_write = writes <= batches * batch_most;
+        writes_enough && waits_for_each_write && !had_long_work
     }
 }
 
@@ -156,15 +168,15 @@ impl ConnectionActivity {
 mod tests {
     use super::*;
 
-    /// Whether a connection has a permit after each of these time slices: its end and its length in milliseconds, its writes
-    /// and its reads.
+    /// Whether a connection has a permit after each of these time slices: its end and its length in
+    /// milliseconds, its writes and its reads.
     fn on_loop<const N: usize>(time_slices: [(u64, u64, usize, u64); N]) -> [bool; N] {
-        let (mut habits, mut is_on_loop) = (ConnectionActivity::new(Instant(0)), false);
+        let (mut activity, mut is_on_loop) = (ConnectionActivity::new(Instant(0)), false);
         time_slices.map(|(end, took, writes, reads)| {
-            (0..writes).for_each(|_| habits.wrote(1));
-            habits.received(writes as u64 + reads);
+            (0..writes).for_each(|_| activity.wrote(1));
+            activity.received(writes as u64 + reads);
             is_on_loop =
-                habits.wants_permit(Instant(0).plus_ms(end - took), Instant(0).plus_ms(end), is_on_loop);
+                activity.wants_permit(Instant(0).plus_ms(end - took), Instant(0).plus_ms(end), is_on_loop);
             is_on_loop
         })
     }
@@ -185,10 +197,10 @@ mod tests {
     #[test]
     fn a_client_that_pipelines_its_writes_has_no_permit() {
         let wants_permit = |batch, is_on_loop| {
-            let mut habits = ConnectionActivity::new(Instant(0));
-            (0..10).for_each(|_| habits.wrote(batch));
+            let mut activity = ConnectionActivity::new(Instant(0));
+            (0..10).for_each(|_| activity.wrote(batch));
             let now = Instant(0).plus_ms(WINDOW_MS);
-            habits.wants_permit(now, now, is_on_loop)
+            activity.wants_permit(now, now, is_on_loop)
         };
         assert_eq!(
             [(2, false), (3, false), (4, true), (5, true)]

@@ -1,7 +1,8 @@
 //! The three ports of the protocol.
 //!
-//! [`client_port`] answers clients and four-letter words, [`election_port`] carries votes, and [`quorum_port`] the
-//! links between learners and their leader. Only `server` and `driver` import this folder.
+//! [`client_port`] answers clients and four-letter words, [`election_port`] carries votes, and
+//! [`quorum_port`] the links between learners and their leader. Only `server` and `driver` import this
+//! folder.
 
 mod accept;
 pub mod client_port;

@@ -1,7 +1,12 @@
-//! Links between learners and their leader or observer master (upstream `LearnerCnxAcceptor`, `Learner.connectToLeader`).
+//! Links between learners and their leader or observer master (upstream `LearnerCnxAcceptor`,
+//! `Learner.connectToLeader`).
 //!
-//! Another thread opens a link, with its handshake and its login. The open link runs on the loop, in two halves:
-//! `super::link_reader` and `super::link_writer`.
+//! Another thread opens a link, with its TLS handshake and its login. The open link runs on the
+//! [loop](crate::driver), in two halves: `super::link_reader` and `super::link_writer`. The driver gets one
+//! [`Message::LinkEnded`] for each link that it knows, also for one that could not be opened.
+//!
+//! The port also reads the logs for other members, on blocking threads, so that neither the loop nor the
+//! storage thread waits for that.
 
 use std::io;
 use std::net::SocketAddr;
@@ -41,7 +46,7 @@ const CONNECT_TRIES: u32 = 5;
 const CONNECT_PAUSE: Duration = Duration::from_millis(100);
 /// Accepted links at a time: two for each id of a quorum, and as many that are still closing.
 const ACCEPTED_MAX: usize = 1024;
-/// Offers that are read at a time.
+/// How many [`RepairOffer`]s are read at a time. A further request gets an empty one.
 const OFFERS_MAX: usize = 4;
 /// Places in the logs that the port keeps. A fast reader must not push out the place of a slow one.
 const PLACES_MAX: usize = 64;
@@ -55,9 +60,9 @@ pub struct QuorumPort {
     transport: MemberTransport,
     members: Arc<Members>,
     driver: Handle,
-    next_accepted: AtomicU64,
-    accepted: AtomicUsize,
-    offers: Semaphore,
+    next_accepted_id: AtomicU64,
+    accepted_links: AtomicUsize,
+    offer_permits: Semaphore,
     /// Where the last offers and parts of a DIFF ended, newest first.
     places: Mutex<Vec<LogPlace>>,
     /// Whether this member follows a leader, as an observer master must.
@@ -79,9 +84,9 @@ impl QuorumPort {
             transport,
             members,
             driver,
-            next_accepted: AtomicU64::new(1),
-            accepted: AtomicUsize::new(0),
-            offers: Semaphore::new(OFFERS_MAX),
+            next_accepted_id: AtomicU64::new(1),
+            accepted_links: AtomicUsize::new(0),
+            offer_permits: Semaphore::new(OFFERS_MAX),
             places: Mutex::default(),
             follows: watch::Sender::new(false),
             runtime,
@@ -89,25 +94,26 @@ impl QuorumPort {
         })
     }
 
-    /// Accepts learners. Does not return. With `observers` this is the port of an observer master.
-    pub async fn serve(self: Arc<Self>, listener: TcpListener, observers: bool) {
+    /// Accepts learners. Does not return. `is_observer_master`: `listener` is the `observerMasterPort`.
+    pub async fn serve(self: Arc<Self>, listener: TcpListener, is_observer_master: bool) {
         loop {
             let (stream, from) = dial::accept(&listener, "quorum port").await;
-            if self.accepted.fetch_add(1, Ordering::Relaxed) >= ACCEPTED_MAX {
-                self.accepted.fetch_sub(1, Ordering::Relaxed);
+            if self.accepted_links.fetch_add(1, Ordering::Relaxed) >= ACCEPTED_MAX {
+                self.accepted_links.fetch_sub(1, Ordering::Relaxed);
                 warn!(remote = %from, limit = ACCEPTED_MAX, "quorum port: too many links, refusing one");
                 continue;
             }
+
             info!(remote = %from, "quorum port: connected");
             let port = self.clone();
             tokio::spawn(async move {
-                port.accept(stream, from, observers).await;
-                port.accepted.fetch_sub(1, Ordering::Relaxed);
+                port.accept(stream, from, is_observer_master).await;
+                port.accepted_links.fetch_sub(1, Ordering::Relaxed);
             });
         }
     }
 
-    async fn accept(self: &Arc<Self>, socket: TcpStream, from: SocketAddr, observers: bool) {
+    async fn accept(self: &Arc<Self>, socket: TcpStream, from: SocketAddr, is_observer_master: bool) {
         if let Err(error) = socket.set_nodelay(true) {
             return warn!(%error, "quorum port: cannot set a socket option");
         }
@@ -115,14 +121,16 @@ impl QuorumPort {
             Ok(stream) => stream,
             Err(error) => return refused("quorum port", from, &error),
         };
+
         let mut received = BytesMut::with_capacity(READ_CHUNK);
         let (login, hosts) = (self.transport.login.as_ref(), || self.members.hosts());
         if let Err(error) = sasl::authenticate_peer(login, &mut stream, &mut received, hosts).await {
             return refused("quorum port", from, &error);
         }
-        let id = LinkId(LinkId::ACCEPTED | self.next_accepted.fetch_add(1, Ordering::Relaxed));
+
+        let id = LinkId(LinkId::ACCEPTED | self.next_accepted_id.fetch_add(1, Ordering::Relaxed));
         let link = self.new_link();
-        let event = if observers { LinkEvent::AcceptedObserver } else { LinkEvent::Accepted };
+        let event = if is_observer_master { LinkEvent::AcceptedObserver } else { LinkEvent::Accepted };
         self.driver.send(Message::LinkOpened { id, link: link.clone(), event });
         self.run_on_loop(id, link, (stream, received), false).await;
     }
@@ -135,7 +143,7 @@ impl QuorumPort {
     /// Opens link `id` to `to`. Reports all events to the driver.
     pub fn connect(self: &Arc<Self>, id: LinkId, to: ServerId, port: Port) -> Arc<Link> {
         let link = self.new_link();
-        let opening = link.clone();
+        let link_for_driver = link.clone();
         let this = self.clone();
         self.runtime.spawn(async move {
             let opened = tokio::select! {
@@ -155,21 +163,24 @@ impl QuorumPort {
                 }
             }
         });
-        opening
+        link_for_driver
     }
 
-    /// Adds the ids of this ensemble to a packet that begins a link.
-    pub fn introduce(&self, link: LinkId, packet: &mut QuorumPacket) {
+    /// Adds the ids of this ensemble to `packet`, if it may be the first of a link that this member has
+    /// opened.
+    pub fn add_ensemble_ids(&self, link: LinkId, packet: &mut QuorumPacket) {
         let is_first =
             matches!(packet.kind, PacketType::FollowerInfo | PacketType::ObserverInfo | PacketType::Sync)
                 || opens_heartbeat_link(packet);
-        if is_first && link.0 & LinkId::ACCEPTED == 0 {
+        let is_outgoing = link.0 & LinkId::ACCEPTED == 0;
+        if is_first && is_outgoing {
             self.members.ensemble_ids().add_to_packet(packet);
         }
     }
 
-    /// Reads a part of the history from the logs for the learner at `link`. The storage thread goes on meanwhile.
-    /// The learner hears nothing until then and gives up after `initLimit`, so a slow read ends with a snapshot.
+    /// Reads a part of the history from the logs for the learner at `link`. The storage thread goes on
+    /// meanwhile. The learner hears nothing until then and gives up after `initLimit`, so a slow read ends
+    /// with a snapshot.
     pub fn read_history(
         self: &Arc<Self>,
         (link, queue): (LinkId, Arc<Link>),
@@ -182,12 +193,14 @@ impl QuorumPort {
         let store = store_config(&self.config.storage);
         let limit =
             Duration::from_millis(self.config.peer.tick_ms.saturating_mul(self.config.peer.init_limit) / 2);
+
         let port = self.clone();
         let reading = self.runtime.spawn_blocking(move || {
-            port.resume(from, |place| {
+            port.read_from_known_place(from, |place| {
                 zk_store::read_history(&FileDisk, &store, from, until, most, part, place)
             })
         });
+
         self.runtime.spawn(async move {
             let read = match timeout(limit, reading).await {
                 Ok(Ok(read)) => read.map_err(|error| error.to_string()),
@@ -198,6 +211,7 @@ impl QuorumPort {
                 warn!(%error, "the logs cannot be read for a learner, which gets a snapshot");
                 None
             });
+
             // The previous part must have left the memory.
             while queue.queued_bytes() > READ_CHUNK
                 && timeout(Duration::from_millis(2), queue.wait_closed()).await.is_err()
@@ -206,23 +220,26 @@ impl QuorumPort {
         });
     }
 
-    /// Reads a part of `gap` from the logs, for the damaged member at `link` or for the own core. A failure gives an empty offer.
+    /// Reads a part of `gap` from the logs, for the damaged member at `link` or for the own core. A failure
+    /// gives an empty offer.
     pub fn read_offer(self: &Arc<Self>, link: LinkId, gap: LogGap, most: usize) {
         let this = self.clone();
         self.runtime.spawn_blocking(move || {
             let store = store_config(&this.config.storage);
             let offer = |place: &mut _| zk_store::read_offer(&FileDisk, &store, gap, most, place);
-            let read = this.offers.try_acquire().map(|_permit| this.resume(gap.after, offer));
+            let read =
+                this.offer_permits.try_acquire().map(|_permit| this.read_from_known_place(gap.after, offer));
             if let Ok(Err(error)) = &read {
                 warn!(%error, "the logs cannot be read");
             }
+
             let offer = Box::new(read.ok().and_then(Result::ok).unwrap_or(RepairOffer::empty(gap)));
             this.driver.send(Message::Link { id: link, event: LinkEvent::Offer(offer), cost: 0 });
         });
     }
 
     /// Gives `read` the nearest known place up to `after`, and keeps the place where it ends.
-    fn resume<T>(&self, after: Zxid, read: impl FnOnce(&mut Option<LogPlace>) -> T) -> T {
+    fn read_from_known_place<T>(&self, after: Zxid, read: impl FnOnce(&mut Option<LogPlace>) -> T) -> T {
         let mut place = self
             .places
             .lock()
@@ -231,33 +248,39 @@ impl QuorumPort {
             .filter(|place| place.zxid <= after)
             .max_by_key(|place| place.zxid);
         let result = read(&mut place);
+
         let mut places = self.places.lock();
         *places = place.into_iter().chain(places.iter().copied()).take(PLACES_MAX).collect();
         result
     }
 
+    /// Tries up to [`CONNECT_TRIES`] times. The time for connecting is shared among all attempts.
     async fn open(&self, to: ServerId, port: Port) -> io::Result<Stream> {
         let addresses = self.addresses(to, port)?;
         let limit = self.config.net.learner_connect_limit;
         let deadline = Instant::now() + limit;
-        let mut last = io::Error::from(io::ErrorKind::NotConnected);
+        let mut last_error = io::Error::from(io::ErrorKind::NotConnected);
+
         for attempt in 1..=CONNECT_TRIES {
             let left = deadline.saturating_duration_since(Instant::now());
             match self.dial(to, &addresses, left).await {
                 Ok(stream) => return Ok(stream),
                 Err(error) => {
                     info!(peer = to.0, attempt, %error, "quorum port: cannot connect");
-                    last = error;
+                    last_error = error;
                 }
             }
             sleep(CONNECT_PAUSE).await;
         }
-        Err(last)
+        Err(last_error)
     }
 
     async fn dial(&self, to: ServerId, addresses: &[HostPort], limit: Duration) -> io::Result<Stream> {
-        let mut stream =
-            self.transport.dialer.connect_seen(addresses, self.members.seen_at(to), limit).await?;
+        let mut stream = self
+            .transport
+            .dialer
+            .connect_with_fallback(addresses, self.members.election_ip(to), limit)
+            .await?;
         let host = addresses.first().map_or("", |address| &address.host);
         let received = sasl::log_in(self.transport.login.as_ref(), &mut stream, host).await?;
         // A leader sends nothing before the first packet of the learner.
@@ -276,32 +299,37 @@ impl QuorumPort {
         Ok(addresses)
     }
 
+    /// Moves the stream to the loop, and returns when the link has ended there.
     async fn run_on_loop(
         self: &Arc<Self>,
         id: LinkId,
         link: Arc<Link>,
         (mut stream, received): (Stream, BytesMut),
-        may_receive_snapshot: bool,
+        is_outgoing: bool,
     ) {
         stream.move_to(&self.the_loop);
         let this = self.clone();
-        let run = async move { this.run(id, link, (stream, received), may_receive_snapshot).await };
+        let run = async move { this.run(id, link, (stream, received), is_outgoing).await };
         // A panic of the task ends the process.
         drop(self.the_loop.spawn(run).await);
     }
 
-    /// Serves an open link until it ends, and reports the end. `received` holds bytes that were read from the stream
-    /// before.
+    /// Serves an open link until it ends, and reports the end. `received` holds bytes that were read from the
+    /// stream before.
     async fn run(
         &self,
         id: LinkId,
         link: Arc<Link>,
         (stream, received): (Stream, BytesMut),
-        may_receive_snapshot: bool,
+        is_outgoing: bool,
     ) {
         let remote = stream.socket().peer_addr();
         link.attach(stream);
-        let (spool, spooled) = spool::new(Arc::clone(&self.config));
+
+        // The member that accepts a link checks the ensemble of the other one.
+        let first_packet_check =
+            if is_outgoing { None } else { remote.ok().map(|remote| (remote, self.members.ensemble_ids())) };
+        let (spool, spool_reader) = spool::new(Arc::clone(&self.config));
         let mut reader = LinkReader {
             id,
             link: link.clone(),
@@ -309,29 +337,28 @@ impl QuorumPort {
             read_in_time_slice: 0,
             received,
             spool,
-            limit: self.config.storage.max_record.max(zk_jute::quorum::MAX_PACKET_LEN),
-            may_receive_snapshot,
+            packet_max: self.config.storage.max_record.max(zk_jute::quorum::MAX_PACKET_LEN),
+            is_outgoing,
             store: store_config(&self.config.storage),
-            unchecked: remote
-                .ok()
-                .filter(|_| !may_receive_snapshot)
-                .map(|remote| (remote, self.members.ensemble_ids())),
+            first_packet_check,
         };
+
         let progress = ProgressReporter::new(id, self.driver.clone());
         let mut writer = std::pin::pin!(link_writer::run(&link, progress));
         let reason = tokio::select! {
             ended = reader.read() => ended.err().map_or_else(|| "closed".to_owned(), |error| error.to_string()),
-            error = spooled.hand_over(id, &link, &self.driver) => format!("cannot read its waiting requests: {error}"),
+            error = spool_reader.hand_over(id, &link, &self.driver) => format!("cannot read its waiting requests: {error}"),
             ended = &mut writer => ended.err().map_or_else(|| "closed".to_owned(), |error| error.to_string()),
             () = link.wait_closed() => {
-                // The driver closed the link. What it queued before may still be sent, within a limit. A writer that
-                // is blocked ends here.
+                // The driver closed the link. What it queued before may still be sent, within a limit. A
+                // writer that is blocked ends here.
                 if link.may_linger() {
                     drop(timeout(CLOSE_LIMIT, &mut writer).await);
                 }
                 "closed".to_owned()
             }
         };
+
         link.detach();
         self.driver.send(Message::LinkEnded { id, reason });
     }

@@ -1,5 +1,9 @@
-//! SASL between members (upstream `SaslQuorumAuthServer`, `SaslQuorumAuthLearner`). On the quorum ports, the member
-//! that dials logs in before anything else. On the election ports it logs in after the initial message.
+//! SASL between members (upstream `SaslQuorumAuthServer`, `SaslQuorumAuthLearner`). On the quorum ports, the
+//! member that dials logs in before anything else. On the election ports it logs in after the initial
+//! message.
+//!
+//! Each exchange ends within [`LIMIT`]. A member that fails to log in is refused only with
+//! `quorum.auth.serverRequireSasl`.
 
 use std::io;
 use std::time::Duration;
@@ -19,8 +23,8 @@ use crate::net::stream::Stream;
 /// How long an exchange may take.
 const LIMIT: Duration = Duration::from_secs(10);
 
-/// Logs in to the server at `host` if the configuration says so. Returns the bytes that the server sent after the login:
-/// the other side of an election port sends its vote at once.
+/// Logs in to the server at `host` if the configuration says so. Returns the bytes that the server sent after
+/// the login: the other side of an election port sends its vote at once.
 ///
 /// # Errors
 /// The server refuses the login, or does not prove its own identity.
@@ -31,6 +35,7 @@ pub(super) async fn log_in(
 ) -> io::Result<BytesMut> {
     let Some(learner) = login.and_then(|login| login.learner.as_ref()) else { return Ok(BytesMut::new()) };
     let (learner, host) = (learner.clone(), host.to_owned());
+
     let exchange = async {
         let mut received = BytesMut::new();
         // On a blocking thread too: the realm of the server may be in files.
@@ -55,6 +60,7 @@ pub(super) async fn log_in(
             }
         }
     };
+
     let done = timeout(LIMIT, exchange).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
     done.map_err(|error| io::Error::new(error.kind(), format!("SASL authentication failed: {error}")))
 }
@@ -66,8 +72,8 @@ async fn blocking<T: Send + 'static>(
     spawn_blocking(step).await?.map_err(io::Error::other)
 }
 
-/// Authenticates the member that dialled, which must run on one of `hosts`. Bytes that it sent after the login stay
-/// in `received`.
+/// Authenticates the member that dialled, which must run on one of `hosts`. Bytes that it sent after the
+/// login stay in `received`.
 ///
 /// # Errors
 /// The login is required and failed.
@@ -107,6 +113,7 @@ async fn authenticate(
     if !received.starts_with(&AuthPacket::MAGIC) {
         return Err(io::Error::other("it did not begin SASL authentication"));
     }
+
     let mut server = login.server();
     loop {
         let token = receive(stream, received).await?.token;
@@ -117,6 +124,7 @@ async fn authenticate(
                 }
                 _ => Ok(answer),
             });
+
         match answer {
             Ok(SaslAnswer::Challenge(challenge)) => send(stream, AuthStatus::InProgress, &challenge).await?,
             Ok(SaslAnswer::Done { token, .. }) => return send(stream, AuthStatus::Success, &token).await,
@@ -128,8 +136,8 @@ async fn authenticate(
     }
 }
 
-/// Checks that a principal belongs to a member: a KDC also knows many others. As upstream, the principal of a member
-/// contains its host, `zkquorum/HOST@REALM`.
+/// Checks that a principal belongs to a member: a KDC also knows many others. As upstream, the principal of a
+/// member contains its host, `zkquorum/HOST@REALM`.
 fn is_members_principal(principal: &str, hosts: &[String]) -> io::Result<()> {
     let name = principal.split_once('@').map_or(principal, |(name, _)| name);
     match name.split_once('/') {

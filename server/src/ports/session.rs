@@ -1,7 +1,9 @@
-//! One client connection. Its task moves bytes between the socket and a [`ClientConn`], the protocol without I/O.
+//! One client connection. Its task moves bytes between the socket and a [`ClientConn`], the protocol without
+//! I/O.
 //!
-//! The task answers reads from the shared tree. In one round it parses all that was received, hands the requests for
-//! the core to the driver in one message, and writes all answers at once. While it has a [permit](super::loop_permits), it runs on the loop.
+//! The task answers reads from the shared tree. In one round it parses all that was received, hands the
+//! requests for the core to the driver in one message, and writes all answers at once. While it has a
+//! [permit](super::loop_permits), it runs on the loop.
 
 use std::io;
 use std::sync::Arc;
@@ -28,10 +30,11 @@ use crate::net::stream::Stream;
 
 /// Bytes read at once from a client that sends much.
 const READ_CHUNK: usize = 64 << 10;
-/// Bytes read at once from any other client: thousands of idle connections must not hold thousands of large buffers.
+/// Bytes read at once from any other client: thousands of idle connections must not hold thousands of large
+/// buffers.
 pub(super) const READ_LITTLE: usize = 4 << 10;
-/// A connection keeps its thread for so many rounds of answers, or so many milliseconds. A round fills the output once.
-/// Without this, a client that reads as fast as it is answered would keep the thread.
+/// A connection keeps its thread for so many rounds of answers, or so many milliseconds. A round fills the
+/// output once. Without this, a client that reads as fast as it is answered would keep the thread.
 const ROUNDS_AT_ONCE: usize = 8;
 const TIME_SLICE_MS: u64 = 1;
 /// A request of this size goes to the driver alone, so that the core can pause after it.
@@ -46,7 +49,7 @@ fn is_large(input: &Input) -> bool {
 }
 
 #[derive(PartialEq, Eq)]
-enum SessionStep {
+enum RunEnd {
     Closes,
     Moves,
 }
@@ -55,7 +58,7 @@ enum SessionStep {
 pub(super) struct ClientConnection {
     port: Arc<ClientPort>,
     permit: Option<LoopPermit>,
-    habits: ConnectionActivity,
+    activity: ConnectionActivity,
     stream: Stream,
     conn: ClientConn,
     mailbox: Arc<Mailbox>,
@@ -65,10 +68,11 @@ pub(super) struct ClientConnection {
     /// Bytes to read next.
     read_size: usize,
     /// The driver knows the mailbox.
-    registered: bool,
+    is_registered: bool,
     /// The socket did not take all output, because the client does not read.
     socket_full: bool,
-    published: ConnInfo,
+    /// What reports show of this connection. It is published again only after a change.
+    published_info: ConnInfo,
     published_ids: Arc<[Id]>,
     recent_summaries: RecentSummaries,
 }
@@ -84,16 +88,16 @@ impl ClientConnection {
     ) {
         let mut session = Box::new(Self {
             permit: None,
-            habits: ConnectionActivity::new(port.clock.mono()),
+            activity: ConnectionActivity::new(port.clock.mono()),
             stream,
             mailbox: Arc::new(Mailbox::new(conn.inbox())),
-            published: conn.info(),
+            published_info: conn.info(),
             conn,
             admission,
             input,
             port,
             read_size: READ_LITTLE,
-            registered: false,
+            is_registered: false,
             socket_full: false,
             published_ids: Arc::default(),
             recent_summaries: RecentSummaries::default(),
@@ -112,10 +116,12 @@ impl ClientConnection {
             if self.permit.is_none() {
                 self.conn.end_fast_path();
             }
-            if self.conn.closing().is_none() && self.run().await == SessionStep::Moves {
+
+            if self.conn.closing().is_none() && self.run().await == RunEnd::Moves {
                 self.stream.move_to(self.port.permits.runtime(self.permit.as_ref()));
                 self.spawn();
             } else if self.permit.take().is_some() {
+                // A connection ends off the loop.
                 self.spawn();
             } else {
                 self.finish().await;
@@ -123,45 +129,57 @@ impl ClientConnection {
         });
     }
 
-    /// Takes a permit or gives it up, after a time slice that began at `began`. True if the connection has to move.
-    fn changes_permit(&mut self, began: zk_core::time::Instant) -> bool {
+    /// Takes a permit or gives it up, after a time slice that began at `began`. True if the connection has to
+    /// move.
+    fn update_permit(&mut self, began: zk_core::time::Instant) -> bool {
         let (now, is_on_loop) = (self.port.clock.mono(), self.permit.is_some());
-        if self.conn.needs_time() {
-            self.habits.needed_time();
+        if self.conn.must_leave_fast_path() {
+            self.activity.note_long_work();
         }
+
         let is_one_too_many = self.permit.as_ref().is_some_and(|permit| permit.is_one_too_many(now));
-        if self.habits.wants_permit(began, now, is_on_loop) == is_on_loop && !is_one_too_many {
+        if self.activity.wants_permit(began, now, is_on_loop) == is_on_loop && !is_one_too_many {
             return false;
         }
-        self.permit =
-            if is_on_loop { None } else { self.port.permits.take().filter(|_| self.conn.begin_fast_path()) };
-        self.permit.is_some() != is_on_loop
+
+        if is_on_loop {
+            self.permit = None;
+            return true;
+        }
+        let Some(permit) = self.port.permits.take() else { return false };
+        if !self.conn.begin_fast_path() {
+            return false;
+        }
+        self.permit = Some(permit);
+        true
     }
 
     /// Returns when the connection closes or moves.
-    async fn run(&mut self) -> SessionStep {
+    async fn run(&mut self) -> RunEnd {
         let mut deadline = std::pin::pin!(sleep(Duration::ZERO));
         let mut armed = None;
         loop {
             let began = self.port.clock.now();
-            let more = self.work(began);
+            let has_more = self.run_time_slice(began);
             if self.conn.closing().is_some() {
-                return SessionStep::Closes;
+                return RunEnd::Closes;
             }
-            if self.changes_permit(began.mono) {
-                return SessionStep::Moves;
+            if self.update_permit(began.mono) {
+                return RunEnd::Moves;
             }
-            if more {
+            if has_more {
                 tokio::task::yield_now().await;
                 continue;
             }
-            // A deadline that moved later is set only when the old one has passed, because it moves with nearly every
-            // request.
+
+            // A deadline that moved later is set only when the old one has passed, because it moves with
+            // nearly every request.
             let wanted = self.conn.next_deadline();
             if deadline.is_elapsed() || wanted < armed {
                 armed = wanted;
                 self.arm(deadline.as_mut());
             }
+
             let writing = !self.conn.output().is_empty() || self.stream.wants_flush();
             let reading = self.conn.wants_input();
             tokio::select! {
@@ -183,12 +201,13 @@ impl ClientConnection {
 
     /// Does all work that needs no waiting, for one time slice at most. Returns true if there is more to
     /// do.
-    fn work(&mut self, began: Now) -> bool {
+    fn run_time_slice(&mut self, began: Now) -> bool {
         for round in 0..ROUNDS_AT_ONCE {
             let now = if round == 0 { began } else { self.port.clock.now() };
             if now.mono.ms_since(began.mono) >= TIME_SLICE_MS {
                 break;
             }
+
             if self.admission.view.take_reset() {
                 self.conn.reset_stats();
             }
@@ -196,33 +215,40 @@ impl ClientConnection {
                 self.conn.send_away(now, CloseReason::Shed);
             }
             self.conn.set_metered(self.port.admin.viewers.any());
+
+            // A waiting handshake takes no input, but must notice if its client has left.
             if self.conn.handshake_waits() && self.input.len() < READ_LITTLE {
                 self.receive();
             }
+
             self.conn.set_overloaded(self.port.is_overloaded());
             self.conn.drive(now, &mut self.input);
             self.port.wake_waiting_connection();
             self.pass_commands();
             self.publish();
+
+            // A full output is long work, so the connection leaves the loop before it sends that.
             let was_full = self.conn.output_full();
             if was_full {
-                self.habits.needed_time();
+                self.activity.note_long_work();
                 if self.permit.is_some() {
                     return true;
                 }
             }
+
             let sent = self.send(now);
             // A client that reads its answers is alive, which the core must learn.
             self.pass_commands();
+
             if self.conn.has_more() {
                 continue;
             }
             if !sent {
                 return false;
             }
-            // Sent answers make room in the output. Parsed requests, messages of the core and bytes in `input` may
-            // have waited for that, and nothing else would wake them: the socket may stay silent, and the core wakes
-            // a connection only if its inbox was empty.
+            // Sent answers make room in the output. Parsed requests, messages of the core and bytes in
+            // `input` may have waited for that, and nothing else would wake them: the socket may stay silent,
+            // and the core wakes a connection only if its inbox was empty.
             if !was_full && !self.input_may_go_on() {
                 return false;
             }
@@ -246,6 +272,7 @@ impl ClientConnection {
         if let Some(work) = self.conn.take_long_work() {
             self.port.long_work.spawn_blocking(|| work.run());
         }
+
         let conn = self.conn.id();
         let mut inputs: Vec<_> =
             self.conn.drain_commands().map(|command| Input::Client { conn, command }).collect();
@@ -256,17 +283,19 @@ impl ClientConnection {
         if inputs.is_empty() {
             return;
         }
-        if !self.registered {
-            self.registered = true;
+
+        if !self.is_registered {
+            self.is_registered = true;
             self.port.driver.send(Message::ClientOpened { conn, mailbox: self.mailbox.clone() });
         }
-        self.habits.wrote(inputs.len());
+
+        self.activity.wrote(inputs.len());
         self.port.metrics.core_queue.enter(inputs.len());
         let queued = self.port.clock.mono();
         if inputs.len() > 1 && inputs.iter().any(is_large) {
-            inputs
-                .into_iter()
-                .for_each(|input| self.port.driver.send(Message::Requests { queued, inputs: vec![input] }));
+            for input in inputs {
+                self.port.driver.send(Message::Requests { queued, inputs: vec![input] });
+            }
         } else {
             self.port.driver.send(Message::Requests { queued, inputs });
         }
@@ -294,9 +323,11 @@ impl ClientConnection {
                 }
             }
         }
-        match self.stream.try_flush() {
-            Err(error) if error.kind() != io::ErrorKind::WouldBlock => self.connection_lost(&error),
-            _ => {}
+
+        if let Err(error) = self.stream.try_flush()
+            && error.kind() != io::ErrorKind::WouldBlock
+        {
+            self.connection_lost(&error);
         }
         sent_any
     }
@@ -306,6 +337,7 @@ impl ClientConnection {
         if self.input.is_empty() && self.read_size == READ_LITTLE && self.input.capacity() > 2 * READ_LITTLE {
             self.input = BytesMut::new();
         }
+
         // A large request gets one buffer of its size, which ends with it.
         let missing = (4 + self.conn.admitted_len()).saturating_sub(self.input.len());
         if self.conn.admitted_len() < READ_CHUNK {
@@ -315,14 +347,15 @@ impl ClientConnection {
             whole.extend_from_slice(&self.input);
             self.input = whole;
         }
+
         match self.stream.try_read_buf(&mut self.input) {
             Ok(0) => self.conn.close(CloseReason::PeerClosed("end of stream".to_owned())),
             Ok(bytes) => {
                 self.port.metrics.bytes_received.add(bytes as u64);
-                let more = bytes >= self.read_size
+                let reads_more = bytes >= self.read_size
                     && self.conn.admitted_len() < READ_CHUNK
                     && self.port.shared.requests.has_headroom();
-                self.read_size = if more { READ_CHUNK.min(2 * self.read_size) } else { READ_LITTLE };
+                self.read_size = if reads_more { READ_CHUNK.min(2 * self.read_size) } else { READ_LITTLE };
                 self.conn.on_progress(self.port.clock.now());
             }
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
@@ -344,13 +377,14 @@ impl ClientConnection {
     fn publish(&mut self) {
         let metrics = &self.port.metrics;
         let tally = self.conn.take_tally();
-        self.habits.received(tally.packets_received);
+        self.activity.received(tally.packets_received);
         metrics.add_tally(&tally);
         self.conn.take_reads(|namespace, sizes| {
             if let Some(summary) = self.recent_summaries.of(&metrics.read_below, namespace.as_bytes()) {
                 summary.record_round(sizes);
             }
         });
+
         self.admission.set_outstanding(self.conn.outstanding().requests);
         let (info, view) = (self.conn.info(), &self.admission.view);
         if !Arc::ptr_eq(self.conn.ids(), &self.published_ids) {
@@ -363,9 +397,9 @@ impl ClientConnection {
         if let Some(round) = self.conn.take_metered() {
             self.port.admin.viewers.add(&view.client(), round);
         }
-        if info != self.published {
+        if info != self.published_info {
             view.publish(info.clone());
-            self.published = info;
+            self.published_info = info;
         }
     }
 
@@ -375,13 +409,15 @@ impl ClientConnection {
         self.input = BytesMut::new();
         self.port.wake_waiting_connection();
         self.pass_commands();
+
         if let Some(reason) = self.conn.closing() {
             let (view, session) = (&self.admission.view, self.conn.claimed_session());
-            session.inspect(|session| {
-                self.port.admin.record.ended(view, insight::HexSessionId(session.0), reason)
-            });
-            self.port.ended(view.remote, session, reason);
+            if let Some(session) = session {
+                self.port.admin.record.connection_ended(view, insight::HexSessionId(session.0), reason);
+            }
+            self.port.report_end(view.remote, session, reason);
         }
+
         drop(timeout(CLOSE_LIMIT, self.send_last()).await);
     }
 
@@ -395,9 +431,11 @@ impl ClientConnection {
                 Err(error) => return Err(error),
             }
         }
+
         self.stream.shutdown().await?;
         if self.conn.closing() == Some(&CloseReason::Handoff) {
-            // If the socket closed with unread requests, the system would reset the connection and drop the session handoff.
+            // If the socket closed with unread requests, the system would reset the connection and drop the
+            // session handoff.
             timeout(CLOSE_TIMEOUT, tokio::io::copy(&mut self.stream, &mut tokio::io::sink())).await??;
         }
         Ok(())

@@ -464,8 +464,10 @@ async fn a_member_whose_name_has_no_address_is_dialled_where_it_was_seen() {
     // The resolver refuses an empty label, and asks no name server.
     let (name, limit) = ([HostPort { host: "a..b".to_owned(), port: local.port() }], Duration::from_secs(5));
     member_dialer(false).connect(&name, limit).await.expect_err("no address");
-    let opened =
-        member_dialer(false).connect_seen(&name, Some(local.ip()), limit).await.expect("a connection");
+    let opened = member_dialer(false)
+        .connect_with_fallback(&name, Some(local.ip()), limit)
+        .await
+        .expect("a connection");
     assert_eq!(other_machine(opened.socket()), None, "a sidecar connects from such an address");
 }
 
@@ -481,7 +483,8 @@ async fn a_member_whose_name_has_an_old_address_is_dialled_where_it_was_seen() {
     let new = listener.local_addr().expect("address");
     let name = [HostPort { host: "127.0.0.1".to_owned(), port: old.port() }];
     let dial = async || {
-        let opened = member_dialer(false).connect_seen(&name, Some(new.ip()), Duration::from_secs(600)).await;
+        let opened =
+            member_dialer(false).connect_with_fallback(&name, Some(new.ip()), Duration::from_secs(600)).await;
         opened.expect("a connection").socket().peer_addr().expect("address")
     };
     let silent = tokio::time::timeout(Duration::from_secs(30), dial()).await;

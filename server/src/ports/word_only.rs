@@ -21,7 +21,8 @@ const FIRST_BYTES_LIMIT: Duration = Duration::from_secs(3);
 /// How long a four-letter word may take, from its first bytes to the end of its answer.
 const WORD_LIMIT: Duration = Duration::from_secs(30);
 
-/// Counts and logs a refused connection when it is dropped, which also happens if a newer connection replaces it.
+/// Counts and logs a refused connection when it is dropped, which also happens if a newer connection replaces
+/// it.
 struct RefusedConnection {
     port: Arc<ClientPort>,
     remote: SocketAddr,
@@ -39,7 +40,7 @@ impl Drop for RefusedConnection {
 }
 
 impl ClientPort {
-    pub(super) async fn word(
+    pub(super) async fn serve_word(
         &self,
         mut stream: Stream,
         remote: SocketAddr,
@@ -65,6 +66,7 @@ impl ClientPort {
         let mut mask = 0;
         // A client that may not set the mask gets its answer before the mask arrives, as upstream.
         if word == "stmk" && self.admin.config.live.get().words.allows(word) {
+            // The word has 4 bytes, and the mask 8.
             while input.len() < 12 {
                 if stream.read_buf(&mut input).await? == 0 {
                     return Err(io::ErrorKind::UnexpectedEof.into());
@@ -73,14 +75,16 @@ impl ClientPort {
             input.advance(4);
             mask = input.get_i64();
         }
+
         let _permit = words::turn(word).await;
         let answer = words::answer(&self.admin, word, mask, remote.ip()).await;
         stream.write_all(answer.as_bytes()).await?;
         stream.shutdown().await
     }
 
-    /// `why` names the limit that the connection exceeds.
-    pub(super) fn word_only(
+    /// Serves a connection that exceeds a limit, which `why` names. Unless it sends a word, it counts as
+    /// refused.
+    pub(super) fn serve_word_only(
         self: Arc<Self>,
         socket: TcpStream,
         acceptor: Acceptor,
@@ -97,7 +101,7 @@ impl ClientPort {
             };
             if let Ok(Ok((stream, FirstBytes::Word(word)))) = timeout(FIRST_BYTES_LIMIT, begin).await {
                 refusal.why = None;
-                self.word(stream, remote, input, word).await;
+                self.serve_word(stream, remote, input, word).await;
             }
         }
     }

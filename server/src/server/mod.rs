@@ -51,7 +51,7 @@ use crate::admin::disk_view::DiskView;
 use crate::admin::http as admin_http;
 use crate::admin::thread::AdminThread;
 use crate::admin::{insight, tenants};
-use crate::admin_actions::{ActionHandler, Caller, socket};
+use crate::admin_actions::{ActionHandler, ElectionDialer, socket};
 use crate::audit::{self, AuditOutcome};
 use crate::cli::Exit;
 use crate::clock::Clock;
@@ -363,9 +363,9 @@ impl Server {
             ElectionPort::new(members.clone(), &config.net, transport(), driver, record, runtime.clone())
         });
         let disk = (storage_handle.clone(), storage_status.clone());
-        let caller = election.clone().map(|port| port as Arc<dyn Caller>);
+        let dialer = election.clone().map(|port| port as Arc<dyn ElectionDialer>);
         let admin_actions =
-            ActionHandler::new((driver.clone(), caller), disk, shared.clone(), &config, lifecycle.clone());
+            ActionHandler::new((driver.clone(), dialer), disk, shared.clone(), &config, lifecycle.clone());
         let (ports, reports) = ((election.clone(), quorum.clone()), (metrics.clone(), record.clone()));
         let threads = (storage_handle, Worker::start(driver.clone())?, AuditQueue::start()?);
         let sink = DriverSink::new(threads, ports, members.clone(), reports, config.peer.timing.heartbeat_ms);
@@ -425,7 +425,7 @@ impl Server {
             memory_scrub::start(interval, self.admin.shared.clone(), self.admin.metrics.clone())?;
         }
         let record = self.admin.record.clone();
-        self.admin_thread.spawn(members.clone().keep_resolved(move |host| record.unresolved(host)));
+        self.admin_thread.spawn(members.clone().keep_resolved(move |host| record.host_unresolved(host)));
         self.admin_thread.spawn(adoption::run(self.admin.clone()));
         self.admin_thread.spawn(tenants::follow(self.admin.clone()));
         self.admin_thread.spawn(counters::watch(self.admin.shared.clone()));
