@@ -1,5 +1,5 @@
-//! Writes long audit reports on a thread of its own. One `multi` can have 45,000 lines, and a slow reader of the log must not
-//! stop the heartbeats.
+//! Writes long audit reports on a thread of its own. One `multi` can have 45,000 lines, and a slow reader of
+//! the log must not stop the heartbeats.
 
 use std::sync::Arc;
 use std::sync::mpsc::{Sender, channel};
@@ -38,7 +38,9 @@ impl AuditQueue {
     /// # Errors
     /// The system starts no thread.
     pub fn start() -> io::Result<Self> {
-        let ((batches, queue), waiting) = (channel::<(Vec<AuditReport>, usize)>(), Arc::<Waiting>::default());
+        let (batches, queue) = channel::<(Vec<AuditReport>, usize)>();
+        let waiting = Arc::<Waiting>::default();
+
         let shared = Arc::clone(&waiting);
         let run = move || {
             for (batch, bytes) in queue {
@@ -56,14 +58,18 @@ impl AuditQueue {
         if batch.is_empty() {
             return;
         }
-        let (text, memory) = batch.iter().map(size).fold((0, 0), |all, one| (all.0 + one.0, all.1 + one.1));
-        if text <= SHORT_BYTES && *self.waiting.bytes.lock() == 0 {
+
+        // A short batch must not overtake lines that still wait.
+        let (text_bytes, memory_bytes) =
+            batch.iter().map(size).fold((0, 0), |all, one| (all.0 + one.0, all.1 + one.1));
+        if text_bytes <= SHORT_BYTES && *self.waiting.bytes.lock() == 0 {
             return batch.drain(..).for_each(|report| audit::write(&report));
         }
-        self.wait_for(MOST_BYTES);
-        *self.waiting.bytes.lock() += memory;
+
+        self.wait_until_at_most(MOST_BYTES);
+        *self.waiting.bytes.lock() += memory_bytes;
         // A panic of the thread ends the process.
-        drop(self.batches.send((std::mem::take(batch), memory)));
+        drop(self.batches.send((std::mem::take(batch), memory_bytes)));
     }
 
     pub(super) fn is_full(&self) -> bool {
@@ -72,10 +78,10 @@ impl AuditQueue {
 
     /// Returns when all lines are written.
     pub(super) fn finish(&self) {
-        self.wait_for(0);
+        self.wait_until_at_most(0);
     }
 
-    fn wait_for(&self, most: usize) {
+    fn wait_until_at_most(&self, most: usize) {
         self.waiting.shrunk.wait_while(&mut self.waiting.bytes.lock(), |bytes| *bytes > most);
     }
 }

@@ -1,4 +1,7 @@
 //! Shows other members that a long step of the core still does work.
+//!
+//! The core sends no heartbeat during a step. So while it reports work, the links repeat their PING once in
+//! each heartbeat interval. A core that hangs reports nothing, and so its member falls silent.
 
 use std::time::{Duration, Instant};
 
@@ -8,8 +11,9 @@ const REPORTS_PER_POLL: u64 = 16;
 #[derive(Debug)]
 pub(super) struct KeepAlive {
     every: Duration,
-    /// Of the present step.
+    /// How often the present step has reported work.
     reports: u64,
+    /// When the next PING is due. `None` until the step has read the clock.
     due: Option<Instant>,
 }
 
@@ -24,6 +28,7 @@ impl KeepAlive {
         if !self.reports.is_multiple_of(REPORTS_PER_POLL) {
             return false;
         }
+
         let now = clock();
         let is_due = *self.due.get_or_insert(now + self.every) <= now;
         if is_due {

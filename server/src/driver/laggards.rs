@@ -1,7 +1,8 @@
 //! Followers whose queue has taken all the memory for it.
 //!
-//! To close such a link costs the follower its clients, and perhaps the leader a snapshot. So the leader first takes no
-//! requests for a moment. A follower that has not taken half of its queue by then is too slow to wait for.
+//! To close such a link costs the follower its clients, and perhaps the leader a snapshot. So the leader
+//! first takes no requests for a moment. A follower that has not taken half of its queue by then is too slow
+//! to wait for.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -25,7 +26,8 @@ impl Laggards {
         self.0.is_empty()
     }
 
-    /// Forgets the links that have caught up, and returns those whose time is over. `queued` gives the bytes that wait.
+    /// Forgets the links that have caught up, and returns those whose time is over. `queued` gives the bytes
+    /// that wait.
     pub(super) fn overdue(&mut self, now: Instant, queued: impl Fn(LinkId) -> usize) -> Vec<LinkId> {
         self.0.retain(|link, (_, enough)| queued(*link) > *enough);
         self.0.extract_if(.., |_, (until, _)| *until <= now).map(|(link, _)| link).collect()

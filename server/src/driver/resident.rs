@@ -14,9 +14,10 @@ impl Resident {
         Self { last: Instant::now() }
     }
 
-    /// The resident bytes without the pages of files, if a measurement is `wanted` or due. 0 if the system does not tell.
-    pub(super) fn measure(&mut self, wanted: bool) -> Option<usize> {
-        if !wanted && self.last.elapsed() < PAUSE {
+    /// The resident bytes without the pages of files, or 0 if the system does not tell. `None` unless a
+    /// measurement `is_wanted` or due.
+    pub(super) fn measure(&mut self, is_wanted: bool) -> Option<usize> {
+        if !is_wanted && self.last.elapsed() < PAUSE {
             return None;
         }
         self.last = Instant::now();
@@ -28,5 +29,7 @@ impl Resident {
 /// `statm` begins with all pages, the resident ones, and the resident ones of files.
 fn anonymous_pages(statm: &str) -> Option<usize> {
     let mut fields = statm.split(' ').skip(1).map(|field| field.parse::<usize>().ok());
-    fields.next()??.checked_sub(fields.next()??)
+    let resident = fields.next()??;
+    let of_files = fields.next()??;
+    resident.checked_sub(of_files)
 }

@@ -1,4 +1,8 @@
-//! Carries out the effects of the core.
+//! Carries out the effects of the core, in the order that [the driver](super) guarantees.
+//!
+//! [`DriverSink::flush`] does what waits for the end of a batch. After a halt, all further effects are
+//! dropped, until the driver takes its reason. No effect waits for a socket: a link whose queue outgrows its
+//! memory holds new requests back, or is closed.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -56,18 +60,21 @@ pub struct DriverSink {
     pub(super) audit: AuditQueue,
     /// The audit queue was full at the last flush.
     is_audit_full: bool,
+    /// The connections that the next flush wakes.
     wake_clients: Vec<Arc<Mailbox>>,
     /// The watch event that is being delivered, and the number of connections that have it.
-    notified: Option<(WatcherEvent, u64)>,
+    current_event: Option<(WatcherEvent, u64)>,
+    /// The links that the next flush writes to.
     wake_links: Vec<LinkId>,
+    /// See [`Self::set_lag_max`].
     lag_max: usize,
     laggards: Laggards,
     pub(super) keep_alive: KeepAlive,
     /// Snapshots that learners have not taken yet. At most one for each link.
     snapshots: Vec<(LinkId, TreeAge)>,
     failed_links: VecDeque<(LinkId, String)>,
-    /// Receivers of the outcome of an admin action. At most one: [`crate::admin_actions::ActionHandler`] admits one action at
-    /// a time.
+    /// Receivers of the outcome of an admin action. At most one: [`crate::admin_actions::ActionHandler`]
+    /// admits one action at a time.
     admin_actions: HashMap<ActionId, oneshot::Sender<Result<ActionResult, ActionRefusal>>>,
     last_action: u64,
     halt: Option<HaltReason>,
@@ -96,7 +103,7 @@ impl DriverSink {
             audit,
             is_audit_full: false,
             wake_clients: Vec::new(),
-            notified: None,
+            current_event: None,
             wake_links: Vec::new(),
             lag_max: 0,
             laggards: Laggards::default(),
@@ -148,7 +155,7 @@ impl DriverSink {
         id
     }
 
-    /// The next link that was closed because its queue was full, with the reason.
+    /// The next link that this side has aborted for lack of memory, with the reason.
     pub fn take_failed_link(&mut self) -> Option<(LinkId, String)> {
         self.failed_links.pop_front()
     }
@@ -166,43 +173,48 @@ impl DriverSink {
         self.halt.take()
     }
 
-    /// Sends to the other members, hands the collected operations to the storage thread, and wakes the connections that have
-    /// something to send.
+    /// Sends to the other members, hands the collected operations to the storage thread, and wakes the
+    /// connections that have something to send.
     pub fn flush(&mut self) {
-        self.count_notified();
-        // Proposals go first, because a write has a longer way to the disk of a follower than to that of this member.
+        self.record_event_count();
+
+        // Proposals go first, because a write has a longer way to the disk of a follower than to that of this
+        // member.
         for id in self.wake_links.drain(..) {
             if let Some(link) = self.links.get(&id) {
                 link.flush();
             }
         }
+
         if !self.persist.is_empty() {
             let next = Vec::with_capacity(self.persist.len());
             self.storage.ops(std::mem::replace(&mut self.persist, next));
         }
+
         if self.is_audit_full || !self.audited.is_empty() {
             self.audit.write(&mut self.audited);
             self.is_audit_full = self.audit.is_full();
         }
+
         for mailbox in self.wake_clients.drain(..) {
             mailbox.wake();
         }
     }
 
-    /// Counts how many connections get an event. The core delivers one event to all its connections before the next
-    /// event.
+    /// Counts how many connections get an event. The core delivers one event to all its connections before
+    /// the next event.
     fn count_event(&mut self, event: &WatcherEvent) {
-        match &mut self.notified {
-            Some((notified, count)) if notified == event => *count += 1,
+        match &mut self.current_event {
+            Some((current, count)) if current == event => *count += 1,
             _ => {
-                self.count_notified();
-                self.notified = Some((event.clone(), 1));
+                self.record_event_count();
+                self.current_event = Some((event.clone(), 1));
             }
         }
     }
 
-    fn count_notified(&mut self) {
-        let Some((event, count)) = self.notified.take() else { return };
+    fn record_event_count(&mut self) {
+        let Some((event, count)) = self.current_event.take() else { return };
         let kind = usize::try_from(event.kind - EventKind::Created as i32).ok();
         if let Some(summary) = kind.and_then(|kind| self.metrics.watchers_notified.get(kind)) {
             summary.record(count);
@@ -213,6 +225,7 @@ impl DriverSink {
         if let ClientMessage::Event { event, .. } = &message {
             self.count_event(event);
         }
+
         // Messages to a connection that has ended are dropped.
         let Some(mailbox) = self.clients.get(&conn) else { return };
         if mailbox.push(message) {
@@ -227,13 +240,17 @@ impl DriverSink {
         if needs_flush {
             self.wake_links.push(id);
         }
+
         let to_learner = id.0 & LinkId::ACCEPTED != 0;
         let most = if to_learner { self.lag_max } else { FORWARDED_MAX };
         if behind <= most {
             return;
         }
-        // Writes never wait for an observer, which gets INFORM. Ends of sessions wait for no member.
-        if !to_learner || kind == PacketType::Inform || behind > 3 * most {
+
+        // Writes wait only for a follower, and never for an observer, which gets INFORM. Ends of sessions
+        // wait for no member, so the queue can grow further during the wait.
+        let writes_may_wait = to_learner && kind != PacketType::Inform;
+        if !writes_may_wait || behind > 3 * most {
             self.drop_laggard(id);
         } else if kind != PacketType::Ping {
             self.laggards.add(id, most, Instant::now());
@@ -241,10 +258,10 @@ impl DriverSink {
     }
 
     fn drop_laggard(&mut self, id: LinkId) {
-        let behind = self.links.get(&id).map_or(0, |link| link.queued_bytes()) >> 20;
+        let behind_mib = self.links.get(&id).map_or(0, |link| link.queued_bytes()) >> 20;
         self.abort_link(
             id,
-            format!("the other member is {behind} MiB behind, and there is no free memory for more"),
+            format!("the other member is {behind_mib} MiB behind, and there is no free memory for more"),
         );
     }
 
@@ -272,12 +289,16 @@ impl DriverSink {
     /// Ends the wait for followers that have caught up, and closes the links of those that are too slow.
     pub fn check_laggards(&mut self) {
         let queued = |id| self.links.get(&id).map_or(0, |link| link.queued_bytes());
-        self.laggards.overdue(Instant::now(), queued).into_iter().for_each(|id| self.drop_laggard(id));
+        let overdue = self.laggards.overdue(Instant::now(), queued);
+        for id in overdue {
+            self.drop_laggard(id);
+        }
     }
 
     fn observe(&mut self, observation: Observation) {
         self.metrics.observe(&observation);
         let after_epoch = self.record.observe(&observation);
+
         match &observation {
             Observation::RoleChanged { role, .. } => {
                 if let Some(quorum) = &self.quorum {
@@ -286,12 +307,13 @@ impl DriverSink {
             }
             Observation::Receiving { link, mode, why } => {
                 if let Some(link) = self.links.get(link) {
-                    self.record.synchronizes(Synchronization::begin(*mode, why, link, after_epoch));
+                    self.record.synchronization_began(Synchronization::begin(*mode, why, link, after_epoch));
                 }
             }
             Observation::Diverged(_) => self.storage.record_divergence(),
             _ => {}
         }
+
         self.log(observation, after_epoch);
     }
 
@@ -376,6 +398,7 @@ impl Sink for DriverSink {
         if self.halt.is_some() {
             return;
         }
+
         match effect {
             Effect::Persist { io, op } => {
                 if let PersistOp::Append { bytes, .. } = &op {
@@ -405,7 +428,9 @@ impl Sink for DriverSink {
                 }
             }
             Effect::Send { link, mut packet } => {
-                self.quorum.iter().for_each(|quorum| quorum.introduce(link, &mut packet));
+                if let Some(quorum) = &self.quorum {
+                    quorum.add_ensemble_ids(link, &mut packet);
+                }
                 self.send(link, packet);
             }
             Effect::SendSnapshot { link: id, tree_snapshot } => {
@@ -427,7 +452,7 @@ impl Sink for DriverSink {
             }
             Effect::Close { link: id, reason } => {
                 if let Some(link) = self.links.remove(&id) {
-                    info!(link = id.0 & !LinkId::ACCEPTED, %reason, after_epoch = self.record.election(), "closing link");
+                    info!(link = id.0 & !LinkId::ACCEPTED, %reason, after_epoch = self.record.election_id(), "closing link");
                     link.close();
                 }
             }

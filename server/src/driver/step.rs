@@ -38,8 +38,8 @@ impl LongStep {
         }
     }
 
-    /// `nodes`: how often the step has reported that it works.
-    pub(super) fn text(self, nodes: u64) -> String {
+    /// `work_reports` counts the calls of [`zk_core::effect::Sink::working`] in this step.
+    pub(super) fn text(self, work_reports: u64) -> String {
         match self {
             Self::Request { session, op, bytes } => {
                 let op = OpCode::from_i32(op).map_or(op.to_string(), |op| format!("{op:?}"));
@@ -48,8 +48,8 @@ impl LongStep {
             Self::Forwarded { bytes } => {
                 format!("a request of {bytes} bytes from a client of another member")
             }
-            Self::Synchronization => format!("{nodes} transactions for a member that joins"),
-            Self::Other => format!("transactions that change {nodes} znodes"),
+            Self::Synchronization => format!("{work_reports} transactions for a member that joins"),
+            Self::Other => format!("transactions that change {work_reports} znodes"),
         }
     }
 }

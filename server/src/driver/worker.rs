@@ -8,8 +8,8 @@ use zk_core::job::Job;
 
 use crate::handle::Handle;
 
-/// The thread ends when this is dropped. Bound of its queue: the core waits for each job before it starts the next of that kind, unless a
-/// role or a link has ended.
+/// The thread ends when this is dropped. Bound of its queue: the core waits for each job before it starts the
+/// next of that kind, unless a role or a link has ended.
 pub struct Worker(Sender<Job>);
 
 impl Worker {
