@@ -116,19 +116,22 @@ pub struct TrustedHistory {
     pub kept: Option<String>,
 }
 
-/// Two zxids of a member's history. Its logs lack what comes right after the first.
+/// A *gap*: the transactions after `after`, up to and including `until`. Both are zxids of a member's
+/// history, and its logs lack what comes right after the first.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct LogGap {
     pub after: Zxid,
     pub until: Zxid,
 }
 
-/// Consecutive transactions that another member has of a [`LogGap`].
+/// An *offer*: the first consecutive transactions that another member has of a [`LogGap`]. It may end before
+/// the gap does.
 #[derive(Clone, Debug)]
 pub struct RepairOffer {
     pub gap: LogGap,
     pub txns: Vec<LoggedTxn>,
-    /// The files of that member prove that no transaction of the gap comes before them.
+    /// The files of that member prove that no transaction of the gap comes before them. Zxids alone cannot
+    /// show that, because the first transaction of an epoch can follow any other.
     pub is_next: bool,
 }
 
@@ -138,7 +141,8 @@ impl RepairOffer {
     }
 }
 
-/// How far the store has come with the repair of its logs.
+/// How far the store has come with a *log repair*, in which a damaged member fetches the transactions that
+/// its logs lack from other members.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum RepairProgress {
     Lacks(LogGap),

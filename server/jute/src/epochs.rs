@@ -44,7 +44,8 @@ pub enum Contains {
     Unknown,
 }
 
-/// The last transaction of each epoch, oldest first. No epoch after the first row is left out.
+/// The *table of epochs* has the last transaction of each epoch, oldest first, and so says whether a history
+/// contains a transaction. No epoch after the first row is left out.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct EpochTable(Vec<HistoryPoint>);
 
