@@ -179,8 +179,8 @@ pub enum Marker {
     Resynced,
     /// The member sets this one itself: its tree is wrong, so the disk cannot be used until a resync.
     Diverged,
-    /// The member sets this one itself: its tree comes from a leader that no quorum of independent replicas had confirmed. An
-    /// independent replica is a member whose tree is no copy of the leader's.
+    /// The member sets this one itself: its tree comes from a leader whose own tree was not proven, so it is
+    /// no independent replica.
     Copy(bool),
     /// The member sets this one itself: the log is committed up to here. Only a kill is sure to keep it.
     Committed(Zxid),

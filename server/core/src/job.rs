@@ -18,6 +18,7 @@ use crate::watch::Changes;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct JobId(pub u64);
 
+/// A *job*: work that is atomic and too long for one step, so the adapter runs it on another thread.
 pub struct Job(pub(crate) Box<JobTask>);
 
 pub(crate) enum JobTask {

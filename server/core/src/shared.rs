@@ -23,7 +23,8 @@ pub enum Service {
     /// Only clients that accept read-only mode, and only reads.
     ReadOnly = 1,
     Everything = 2,
-    /// The member has lost its leader a moment ago. Connections stay, and their requests wait.
+    /// The member has lost its leader a moment ago. Its connections are *parked*: they stay open, and their
+    /// requests wait.
     Parking = 3,
 }
 
@@ -105,8 +106,9 @@ impl Shared {
         self.service() == Service::Everything
     }
 
-    /// Until this time a quorum followed the leader of this member, and that leader knew which sessions are alive here.
-    /// The lease of each connection begins then.
+    /// Until this time a quorum followed the leader of this member, and that leader knew which sessions are
+    /// alive here. The *lease* of each connection begins then: the time in which its session cannot have
+    /// expired. The member answers a session only during its lease (invariant 22).
     pub fn confirmed(&self) -> Instant {
         Instant(self.confirmed.load(Ordering::Acquire))
     }

@@ -27,6 +27,9 @@ pub struct MemoryBudget {
 }
 
 /// The `outdated_bytes` and the `footprint` of a tree at one moment.
+///
+/// The first is a running count of the bytes that changes have replaced, so two ages bound the old nodes that
+/// a snapshot holds.
 #[derive(Clone, Copy, Default, Debug)]
 pub struct TreeAge {
     pub outdated: usize,

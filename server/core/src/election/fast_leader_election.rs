@@ -2,15 +2,16 @@
 //!
 //! Each voter begins by proposing itself, and broadcasts its *proposal* whenever that changes. It adopts each better vote that
 //! it receives: by epoch, then zxid, then id. When a quorum supports the proposal, the *final wait* begins. If no better vote
-//! comes in that time, the proposal is elected. Votes count only within one *round*, and a member that hears of a later round
-//! joins it. A member that comes late joins the leader that a quorum of *settled* members, which follow or lead, reports.
+//! comes in that time, the proposal is elected. Votes count only within one round, and a member that hears of
+//! a later round joins it. A member that comes late joins the leader that a quorum of *settled* members,
+//! which follow or lead, reports.
 //!
 //! The election adds these rules to upstream's:
 //!
 //! - A member without a history has the zxid [`Zxid::NONE`]. It does not vote, and votes for it do not count (invariant 9).
-//! - A *recovering voter* has lost its data, but knows its *required position*: the epoch and zxid that it may have acknowledged.
-//!   It never proposes itself, and supports only a candidate that *covers* that position: its own is at least as high, or has the
-//!   same zxid. The one exception is [`Election::waives_required_position`].
+//! - A recovering voter never proposes itself, and supports only a candidate that
+//!   [covers](zk_jute::damage::covers) its required position. The one exception is
+//!   [`Election::waives_required_position`].
 //! - If recovering voters give a quorum only to a shorter log, that candidate *insists*: see [`Election::update_insistence`].
 //! - A voter that only a proposed configuration has proposes itself in some rounds only: see [`super::turns`].
 //! - A former leader that heard from no quorum, or a member whose tree may be wrong, listens before it proposes itself: see
@@ -18,9 +19,6 @@
 //! - The final wait is skipped if no better vote can come: see [`Election::all_voters_agree`].
 //!
 //! The election decides nothing about durability. Its caller starts it only from a zxid that is in the log (invariant 5).
-//!
-//! The zxid 1/7 is transaction 7 of epoch 1. `server/ARCHITECTURE.md` numbers the invariants. The `mutate!` and `mutant!`
-//! switches inject bugs for the simulator, and do nothing in a release.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -177,8 +175,6 @@ impl Election {
 
     /// Proposes the successor of a handover if this member has a history and prefers that vote. The successor then wins even
     /// if its own vote is late. Call this before [`Self::begin`].
-    ///
-    /// In a *handover*, this member has resigned as leader, and has given one follower the longest log.
     pub fn support(&mut self, (leader, zxid): (ServerId, Zxid), quorum: &QuorumVerifier) {
         let vote = Vote { leader, zxid, ..self.own };
         if self.own.zxid != Zxid::NONE && self.prefers(vote, quorum.weight(leader)) {

@@ -8,8 +8,8 @@
 //! decides, because all members share it. If each new voter chose for itself, one of two could be on offer at any time, and
 //! the old voters would never get their turn.
 //!
-//! A *round* is upstream's election epoch (`logicalclock`). A *turn* lasts for one round, except the first turn of a member that
-//! defers: that lasts for `max_wait_ms`, however many rounds begin meanwhile.
+//! A *turn* lasts for one round, except the first turn of a member that defers: that lasts for `max_wait_ms`,
+//! however many rounds begin meanwhile.
 
 use super::vote::Round;
 use crate::time::Instant;

@@ -7,16 +7,7 @@
 //! Before a resync, and before it begins with an empty history, the member polls the other voters:
 //! [`crate::recovery::action_checks`] decides from their answers.
 //!
-//! # Terms
-//! - A *fence* makes the member take part in nothing, also after a restart.
-//! - A *resync* *quarantines* the member's files, which moves them away, and replaces them by a leader's snapshot. A member with
-//!   *unusable* data, which is damaged or has diverged, can request that itself. Such an *own* request has no id.
-//! - *Trust* makes the member's data count as it is, without a poll.
-//! - A *position* is an epoch and a zxid. A *candidate* is a member that a voter votes for.
-//! - A member has *no history* if it has no files and may not vote. One with an *empty* history has no transaction, and may vote.
-//! - The *store* is the code outside the core that reads and writes the files.
-//!
-//! The `mutate!` and `mutant!` switches inject bugs for the simulator, and do nothing in a release.
+//! A member with unusable data can request a resync itself. Such a request has no id.
 
 use std::sync::Arc;
 
@@ -172,7 +163,7 @@ impl Peer {
         let data_state = &self.member.data_state;
         // Under any rule but `Own`, the member may lack acknowledged writes, and does not vote with its files.
         let is_restricted = self.unusable().is_some() || data_state.voting_rule() != VotingRule::Own;
-        // `serves` is `None` if the member neither leads nor learns. One that has found a leader gets the data from there.
+        // A member that has found a leader gets the data from there.
         if is_restricted && self.serves().is_none() {
             // The store serves no role until it has read the disk again.
             self.write_marker(parts, Marker::Trust { since_ms: parts.now.wall_ms });
@@ -195,7 +186,6 @@ impl Peer {
     /// acknowledged nothing later on its old disk.
     fn bound_vote(&mut self, parts: &mut CtxParts<'_>, bound: LogPosition) {
         // A member in a resync has had data on this disk, so it may have acknowledged more than the operator saw.
-        // A *blank* member has neither files nor a record of what it has acknowledged.
         if !self.member.data_state.is_blank() || self.member.resync.is_some() || self.unusable().is_some() {
             return self.finish_action(parts, refused("the disk of this member is not new"));
         }
@@ -267,7 +257,6 @@ impl Peer {
         if self.unusable().is_some() {
             return None;
         }
-        // `seen` is a configuration that is proposed, and not yet in force.
         if self.member.members().seen.is_some() {
             return Some(MEMBERS_CHANGE);
         }
@@ -315,7 +304,6 @@ impl Peer {
     }
 
     fn write_marker(&mut self, parts: &mut CtxParts<'_>, marker: Marker) {
-        // `Some(true)` is a role that has completed its synchronization.
         if self.serves() == Some(true) {
             // The marker may end the role. A resync reads the last zxid of each epoch from the file `lineage`, so update that first.
             parts.ctx(&mut self.member).record_lineage();
@@ -366,7 +354,7 @@ impl Peer {
             AdminAction::Unfence => {
                 self.finish_action(parts, Ok(ActionResult::Unfenced));
                 if matches!(self.role, RoleState::Fenced) {
-                    // The fence may have been for a fault in memory. A *dirty* journal makes the member read its disk again
+                    // The fence may have been for a fault in memory. So the member reads its disk again
                     // before the next role.
                     self.member.journal.mark_dirty();
                     self.role = RoleState::AwaitingDisk;

@@ -8,7 +8,6 @@ use crate::input::{ClientCommand, ClientRequest, ConnId};
 impl Peer {
     /// Remembers a request that the role is about to take.
     pub(super) fn audit_command(&mut self, conn: ConnId, command: &ClientCommand) {
-        // `owns` is false if the session has moved to another connection, which alone may act for it.
         if let ClientCommand::Request(ClientRequest { session, xid, op, body, auth, .. }) = command
             && self.member.pending_audit.is_some()
             && self.serves() == Some(true)

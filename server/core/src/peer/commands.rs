@@ -1,9 +1,6 @@
 //! Hands the commands of clients to the role, or defers them while no role can take them.
 //!
-//! A *touch* says that a session was heard from. *Parked* connections stay open while the leader changes. One *step*, which is
-//! the handling of one input, takes only a limited amount of deferred work.
-//!
-//! The `mutant!` switches inject bugs for the simulator, and do nothing in a release.
+//! One step takes only a limited amount of deferred work.
 
 use super::{CtxParts, Peer, RoleState};
 use crate::input::{ClientCommand, ConnId};

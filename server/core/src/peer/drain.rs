@@ -10,13 +10,11 @@
 //! 4. The member writes the clean marker, which says how far its log goes. The next start can then tell if the log has lost its end.
 //! 5. The process halts.
 //!
-//! A request that arrives after step 1 is *deferred*: it stays in a queue, and is never carried out. Its client sees the connection
-//! close in step 3, and connects to another member.
+//! A request that arrives after step 1 is deferred: it stays in a queue, and is never carried out. Its client
+//! sees the connection close in step 3, and connects to another member.
 //!
 //! If a write fails before step 4, the member reads its disk again, and goes on. The process ends without a clean marker if that
 //! read or the marker fails, if an fsync fails, or if the files are damaged.
-//!
-//! The `mutate!` and `mutant!` switches inject bugs for the simulator, and do nothing in a release.
 
 use zk_jute::Zxid;
 
@@ -42,7 +40,7 @@ impl Peer {
         // An admin action that is under way, such as a resync or a snapshot, gets the answer that the member stops.
         self.abandon_action(parts);
 
-        // `serves` is `None` without a role, and `Some(false)` during the synchronization. No request is open then.
+        // No request is open without a role, or during the synchronization.
         let awaits_answers = self.serves() == Some(true);
         mutate!(mutant!("drain_drops_answers") => awaits_answers = false);
 
@@ -54,8 +52,7 @@ impl Peer {
                 self.conclude(parts, flow);
             }
 
-            // `leave_if_answered` ends the role. The wait is bounded, because the leader may be gone. `silence_ms` is the time after
-            // which a silent leader counts as failed: 1.25 s with `tickTime=2000` and `syncLimit=5`.
+            // The wait is bounded, because the leader may be gone.
             RoleState::Learning(_) | RoleState::Standalone(_) if awaits_answers => {
                 let answers_until = parts.now.mono.plus_ms(self.member.config.timing.silence_ms);
                 self.drain = Some(Drain { resigned, answers_until: Some(answers_until) });
@@ -69,7 +66,7 @@ impl Peer {
             // After a failed write, the member must read its disk to know what the marker may say.
             RoleState::DiskBackoff(_) => self.load(parts),
 
-            // The member waits before its next election (`Pausing`), or an operator has told it to take part in nothing (`Fenced`).
+            // The member waits before its next election (`Pausing`), or is fenced.
             // No role runs, so the log does not change any more.
             RoleState::Pausing(_) | RoleState::Fenced => self.write_clean_marker(parts),
 

@@ -15,6 +15,7 @@ impl FailedAttempts {
         *self = Self { members_version: members.version, count };
     }
 
+    /// Counts only the attempts with the configuration `members`.
     pub(super) const fn among(&self, members: &Membership) -> u32 {
         if self.members_version == members.version { self.count } else { 0 }
     }

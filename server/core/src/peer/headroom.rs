@@ -1,14 +1,12 @@
 //! What a member does about a disk that fills up.
 //!
-//! The member takes snapshots so that a purge can remove logs. If its appends outrun the snapshots, they are *held*: they wait in
-//! memory until a snapshot has freed space, for at most half of syncLimit. The *adapter*, which does the I/O for the core,
+//! The member takes snapshots so that a purge can remove logs. If its appends outrun the snapshots, they are
+//! held in memory until a snapshot has freed space, for at most half of syncLimit. The adapter
 //! measures the free space.
 //!
 //! A leader with hardly any free space (`DiskHeadroom::Critical`) hands over to a follower. It does not know whether that one has
 //! more, because a Java follower could not tell it. As long as such a member leads, it refuses writes that add data. Writes that
 //! replace data go on until half of the critical space is left. The rest is for deletes and sessions.
-//!
-//! The `mutant!` switches inject bugs for the simulator, and do nothing in a release.
 
 use std::sync::atomic::Ordering;
 
@@ -55,8 +53,8 @@ impl Peer {
         if self.member.io.held_since().is_none() || matches!(self.role, RoleState::Halted) {
             return;
         }
-        // `waits`: the held appends should wait for a snapshot. A member that stops (`drain`) writes them at once, unless the
-        // backlog is *long*: more than one log file may take on this disk.
+        // A member that stops writes the held appends at once, unless they are more than one log file may
+        // take on this disk.
         let waits = self.drain.is_none() || self.member.has_long_backlog();
         // The role has ended, and the member has acknowledged none of the held appends. So it drops a long backlog, for which no
         // snapshot could free enough space, and goes on to the next role.

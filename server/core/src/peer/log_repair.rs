@@ -1,22 +1,14 @@
 //! Repairs damaged logs with transactions from the other members.
 //!
-//! A damaged member usually does a *resync*: it moves its files away, and takes a leader's snapshot. That needs one member that
-//! has all that this one has acknowledged. If the logs of all voters are damaged, there is none. But A may have lost 1/3, and B
+//! A damaged member usually does a resync. That needs one member that has all that this one has acknowledged.
+//! If the logs of all voters are damaged, there is none. But A may have lost 1/3, and B
 //! 1/2 and 1/4, so each can get what it lacks from the other. The member regains exactly the history that it had, so the election
 //! needs no new rule.
 //!
 //! The repair has two steps. The member first finds out how far it has acknowledged. Then the store names one gap after the
-//! other, and the member asks all others for it, each on a link of its own. Only members without a leader answer, because their
-//! logs do not change. If the ensemble has a leader, a resync repairs the member.
-//!
-//! # Terms
-//! - The *store* is the code outside the core that reads and writes this member's files. It reports with [`RepairProgress`].
-//! - A *gap* is a range of zxids that the logs lack. An *offer* is a run of those transactions that another member sends.
-//! - A *position* is an epoch and a zxid, which elections compare in this order.
-//! - The *candidate* of a voter is the member that it votes for.
-//!
-//! The zxid 1/3 is transaction 3 of epoch 1. The `mutate!` and `mutant!` switches inject bugs for the simulator, and do nothing
-//! in a release.
+//! other ([`RepairProgress`]), and the member asks all others for it, each on a link of its own. Only members
+//! without a leader answer, because their logs do not change. If the ensemble has a leader, a resync repairs
+//! the member.
 
 use std::collections::BTreeMap;
 
@@ -202,7 +194,7 @@ impl LogRepair {
         }
     }
 
-    /// Derives an answer from the vote of a Java server or an earlier release, which closes the link without one. A link that
+    /// Derives an answer from the vote of a Java server, which closes the link without one. A link that
     /// fails is treated alike. A voter has acknowledged no commit beyond the position of its candidate.
     fn response_from_vote(
         &self,

@@ -1,9 +1,5 @@
 //! Configurations that come with votes, changes that the operator asks for, and leaders that a reconfiguration names
 //! (upstream `FastLeaderElection.WorkerReceiver`, `QuorumPeer.updateVote`).
-//!
-//! A member has a `committed` configuration, and during a reconfiguration a proposed one, which is `seen`. A leader is
-//! *established* once a quorum has synchronized with it.
-//! In a *resync*, a member with damaged data replaces it by a leader's.
 
 use std::sync::Arc;
 

@@ -3,18 +3,6 @@
 //!
 //! Between two roles the member is in `RoleState::AwaitingDisk`: the disk operations of the old role complete before the
 //! member votes (ZOOKEEPER-4541, 4712), and memory that may differ from disk is read again (ZOOKEEPER-5094, 2845).
-//!
-//! # Terms
-//! - The core does no I/O. An *adapter*, which is the real server or the simulator, gives it each [`Input`], and carries out each
-//!   [`Effect`]. The handling of one input is a *step*. A *job* is work that the adapter runs on another thread.
-//! - A role *serves* once its synchronization is complete. `serves()` is `None` while the member neither leads, learns nor runs
-//!   standalone.
-//! - In a *resync*, a member *quarantines* its files, which moves them away, and takes a leader's snapshot.
-//! - *Parked* client connections stay open while the leader changes.
-//! - In a *handover*, a leader resigns in favor of a chosen follower, its *successor*.
-//! - A member has *diverged* if a comparison with other members has shown that its tree is wrong.
-//!
-//! The `mutate!` and `mutant!` switches inject bugs for the simulator, and do nothing in a release.
 
 mod admin_actions;
 mod audit;
@@ -112,7 +100,7 @@ impl RoleState {
     }
 }
 
-/// Why the data on disk cannot be used; see [`unusable`].
+/// Why the data on disk is *unusable*: it is damaged, or it has diverged. See [`unusable`].
 #[derive(Debug)]
 struct UnusableData {
     why: Arc<str>,
@@ -120,6 +108,7 @@ struct UnusableData {
     last_acked: LastAcked,
     /// The member knows that the history is committed up to here; see [`zk_jute::damage::Damage::committed`].
     committed: Zxid,
+    /// The files are intact, and a comparison with other members has shown their tree to be wrong.
     diverged: bool,
     /// When the member next asks the others whether it may resync. `None` if it waits for an operator.
     resyncs_at: Option<Instant>,
@@ -249,7 +238,7 @@ impl Peer {
         peer
     }
 
-    /// Handles one input. Everything that it causes goes to `out`.
+    /// Handles one input, which is one *step* of the core. Everything that it causes goes to `out`.
     pub fn handle(&mut self, now: Now, input: Input, out: &mut dyn Sink) {
         // Time in which the process did not run must expire no session and no learner. So while the member serves, its clock
         // skips long gaps.
@@ -311,7 +300,7 @@ impl Peer {
 
     /// True if an earlier step has left transactions for the next ones.
     fn has_unapplied_commits(&self) -> bool {
-        // `long_txn` is a very large transaction that a job applies. The later ones must wait for it.
+        // The transactions behind one that a job applies must wait for it.
         self.member.journal.has_applicable()
             && self.serves() == Some(true)
             && !self.member.long_txn.is_running()
@@ -510,7 +499,7 @@ impl Peer {
     }
 
     fn link(&mut self, parts: &mut CtxParts<'_>, link: LinkId, event: LinkEvent) {
-        // In a *log repair*, a damaged member fetches its missing transactions from others. Meanwhile it offers them its own.
+        // During its own log repair, a member offers the others what it has.
         let offers = self.offers_its_logs();
         // After a handover, the others can elect this member and connect to it before it has noticed the end of the old leader.
         let is_early = self.waiting.has(link) || matches!(event, LinkEvent::Accepted) && self.is_successor();
@@ -559,7 +548,6 @@ impl Peer {
     fn conclude(&mut self, parts: &mut CtxParts<'_>, flow: RoleResult) {
         let Err(end) = flow else { return };
         // `end_role` clears `designated` and `snapshot_source` and drops the role, so these are read before it, and set after it.
-        // `end.successor` is the leader that a reconfiguration has named. `WrongData` means that the tree may have diverged.
         let designated = end.successor.map(|leader| self.designated(leader));
         self.gave_way = end.cause == EndCause::WrongData && matches!(self.role, RoleState::Leading(_));
         let snapshot_source = match &self.role {

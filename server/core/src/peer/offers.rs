@@ -3,8 +3,8 @@
 //! A learner may connect before this member knows that it has won the election, so its link waits. A member with damaged logs connects
 //! to ask for transactions, and gets those that this member has: see [`super::log_repair`].
 //!
-//! Its question names a *gap*, the range of zxids that it lacks. The answer has an *offer*, which is a run of those transactions,
-//! and the epoch and zxid up to which this member may have acknowledged.
+//! The answer has a [`RepairOffer`](zk_jute::damage::RepairOffer), and the position up to which this member
+//! may have acknowledged.
 
 use zk_jute::damage::{LogPosition, RepairOffer};
 
@@ -36,7 +36,7 @@ impl Peer {
             self.waiting.prolong(link, event, until);
             // The asker has no leader, so it could answer the questions of this member's own log repair too.
             self.hurry_log_repair(parts);
-            // A member with little memory sends less. `received` is its budget for the packets that wait for the core.
+            // A member with little memory sends less.
             let most = OFFER_BYTES.min(self.member.config.memory.received / 4);
             return match gap {
                 Some(gap) => parts.out.emit(Effect::ReadOffer { link, gap, most }),
@@ -45,7 +45,7 @@ impl Peer {
             };
         }
 
-        // A member with *unusable* data, which is damaged or has diverged, will not lead. So it waits only for the first packet
+        // A member with unusable data will not lead. So it waits only for the first packet
         // of a link, which may be a question.
         let is_unusable = self.unusable().is_some();
         if is_unusable {

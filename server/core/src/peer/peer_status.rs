@@ -1,8 +1,4 @@
 //! Builds the status of this member for the code around the core: the admin commands, the metrics and the simulator.
-//!
-//! A member is *draining* while it finishes its work before it stops, and *fenced* if an admin action has told it to take part in
-//! nothing. In a *resync*, it replaces its data by a leader's. The *primary* is the part of a leader or a standalone server that
-//! orders the writes and expires the sessions.
 
 use std::sync::Arc;
 
@@ -63,8 +59,6 @@ impl Peer {
             resync: member.resync.clone(),
             absent_voters: self.unusable().map(|_| self.absent_voters()).unwrap_or_default(),
             unusable: self.unusable().map(|unusable| Arc::clone(&unusable.why)).or(unverified),
-            // A member *suspects* divergence while its tree differs from another member's. It has *diverged* once its own tree
-            // has turned out to be the wrong one.
             diverged: self.unusable().is_some_and(|unusable| unusable.diverged),
             suspected_divergence: member.data_state.suspected_divergence(),
             // A person has said that its data counts in spite of that suspicion.

@@ -1,6 +1,6 @@
 //! The admin action that is under way. A member carries out one at a time.
 //!
-//! An action that must outlive the process is first written to disk, as a *marker file*.
+//! An action that must outlive the process is first written to disk, as a marker file.
 
 use zk_jute::Zxid;
 

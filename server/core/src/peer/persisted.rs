@@ -1,15 +1,7 @@
 //! Completions of disk operations: first the durable state changes, then the role is told if it asked for the
 //! operation.
 //!
-//! # Terms
-//! - The *adapter* is the code around the core that carries out the operations. A *load* reads the whole data directory.
-//! - An *action* is an admin action, such as a resync. The `action_*` calls do nothing unless the running one waits for that event.
-//! - A member with damaged files can fetch the missing transactions from others (a *log repair*), or move the files away and take a
-//!   leader's snapshot (a *resync*). With *trust*, a person tells it to go on with what is left.
-//! - A member that was asked to stop *drains*: it finishes its work, and writes the *clean marker*, a file with the end of its
-//!   log.
-//!
-//! The `mutant!` switches inject bugs for the simulator, and do nothing in a release.
+//! The `action_*` calls do nothing unless the running admin action waits for that event.
 
 use zk_jute::Zxid;
 
@@ -48,7 +40,6 @@ impl Peer {
             // A leader or a standalone server needs to know the last append only, because it commits from the end of the durable
             // log. A learner sends an ACK for each.
             let last = !matches!(done.kind, IoKind::Append(_)) || Some(at) == last_append;
-            // `current` is false if the role that asked for the operation has ended.
             if done.current {
                 self.role_completed(parts, &done.kind, last);
             }
@@ -162,7 +153,6 @@ impl Peer {
         }
 
         // The adapter also reports the operations after the failed one. The first report was handled.
-        // `cutting` is true if the failed operation was a TRUNC.
         let Some(cutting) = self.member.io.fail(io) else { return };
         self.action_failed(parts, io, &error);
         parts.out.emit(Effect::Observe(match &error {

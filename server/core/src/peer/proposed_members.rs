@@ -1,6 +1,6 @@
 //! Lets a voter that has not logged a proposed configuration vote for one of its new voters.
 //!
-//! A *new voter* is one that only the proposed configuration has. It may be the only member with the last writes, and may need
+//! A [new voter](crate::election::CandidacyTurns) may be the only member with the last writes, and may need
 //! the vote of an old voter that does not know it. So a vote for a new voter has the proposed configuration as comments. The
 //! receiver takes the candidates and their addresses from them. Its quorums do not change.
 
@@ -14,13 +14,12 @@ use super::{CtxParts, Peer, RoleState};
 use crate::config::{Configurations, Membership, QuorumVerifier};
 use crate::effect::Effect;
 
-/// Begins each line. Java members and earlier releases skip comments.
+/// Begins each line. Java members skip comments.
 const PROPOSED: &str = "#proposed ";
 
 impl Peer {
     /// The text of the configuration in a vote for `leader`.
     pub(super) fn members_for_vote(&self, leader: ServerId) -> Bytes {
-        // `seen` is the proposed configuration, if this member has logged one.
         let Configurations { committed, seen } = self.member.members();
         let seen = seen.as_ref().filter(|seen| seen.is_voter(leader) && !committed.is_voter(leader));
         let proposed = seen.map(|seen| seen.to_text()).unwrap_or_default();

@@ -3,19 +3,6 @@
 //! The old role closes its links, the disk completes all that the role has asked for, and the member reads the disk again if its
 //! memory may differ. Only then does it join an election. So a vote for itself never claims more than is durable, and no late
 //! write of an old role follows it. One vote is sent earlier: that of a stopping or fenced leader for its successor, in `end_role`.
-//!
-//! # Terms
-//! - A role *serves* once its synchronization is complete.
-//! - A member *parks* its client connections if it keeps them open while it looks for a leader.
-//! - An *action* is an admin action, such as a fence or a resync. One runs at a time, and may wait for a change of the role.
-//! - In a *handover*, a leader sends its *successor* one extra transaction, a no-op, so that this follower wins the next election.
-//! - A *drain* is an orderly stop of the process.
-//! - A *fenced* member has an operator's order to take part in nothing.
-//! - In a *resync*, a member moves its files away, and takes a leader's snapshot. Until then it is a *recovering* voter if it
-//!   knows its *required position*, the epoch and zxid that it may have acknowledged.
-//!
-//! `server/ARCHITECTURE.md` numbers the invariants. The `mutate!` and `mutant!` switches inject bugs for the simulator, and do
-//! nothing in a release.
 
 use zk_jute::{Epoch, ServerId, Zxid};
 
@@ -165,9 +152,7 @@ impl Peer {
     fn count_attempt(&mut self) {
         let Some(served) = self.serves() else { return };
         if served {
-            // Both were for the election before that role. The reports are what the other voters said about their data.
-            // `vote_recovery` is the progress of a member that may have lost writes towards voting again, such as a person's
-            // permission to vote without absent voters.
+            // The reports and the progress towards voting again were for the election before that role.
             self.replies.forget_reports();
             self.vote_recovery = VoteRecovery::default();
         }
@@ -180,7 +165,6 @@ impl Peer {
             return;
         }
 
-        // The journal, the log in memory, is *dirty* after a failed write or an unfinished synchronization, for example.
         let memory_may_differ = self.member.journal.is_dirty();
         mutate!(mutant!("keep_memory_after_failed_sync") => memory_may_differ = false);
         if memory_may_differ {
@@ -201,7 +185,6 @@ impl Peer {
 
     /// The pause before the next election. It grows with the attempts in a row that have ended without serving.
     pub(super) fn pause_ms(&self) -> u64 {
-        // `among` counts only the attempts with the present configuration.
         match self.failed_attempts.among(&self.member.members().committed) {
             0 | 1 => 0,
             count => (PAUSE_MS << count.min(8)).min(PAUSE_MS_MAX),
@@ -263,8 +246,8 @@ impl Peer {
     fn take_snapshot_source(&mut self) -> Option<ElectionOutcome> {
         let source = self.snapshot_source.take()?;
 
-        // The leader may have ended its role while this member read its disk. `kept_votes` has the votes that came meanwhile from
-        // voters that look for a leader.
+        // The leader may have ended its role while this member read its disk. Its vote for a new election
+        // would then be among the kept ones.
         let is_looking = self.kept_votes.contains_key(&source.leader);
         if is_looking || self.member.unreachable.contains(&source.leader) {
             return None;
@@ -330,7 +313,6 @@ impl Peer {
             return (Zxid(i64::MIN), i64::MIN);
         }
 
-        // `votable_zxid` is the end of the durable log, or no zxid if the member abstains.
         let own_position = (self.member.epochs().current, self.member.votable_zxid());
         let (epoch, zxid) = self.member.data_state.required_position().unwrap_or(own_position);
         (zxid, i64::from(epoch.get()))
@@ -405,7 +387,7 @@ impl Peer {
     pub(super) fn candidacy(&self, now: Instant) -> Candidacy {
         let my_id = self.member.my_id();
         if self.member.data_state.required_position().is_some() && !self.member.is_observer() {
-            // It votes only for others. `required_commit` is the part of its required position that it knows to be committed.
+            // It votes only for others.
             return Candidacy::Recovering(self.member.data_state.required_commit());
         }
         if self.member.members().committed.is_voter(my_id) {
@@ -413,7 +395,6 @@ impl Peer {
         }
         // With reconfig, this member may be a voter of a proposed configuration that it does not know yet. So it votes for others
         // (`VoteOnly`), and members that know that configuration count its vote.
-        // `quorum()` has the voters of both the committed and the proposed configuration.
         if !self.member.quorum().is_voter(my_id) {
             return if self.member.follows_reconfig() { Candidacy::VoteOnly } else { Candidacy::NonVoter };
         }
@@ -422,9 +403,9 @@ impl Peer {
         }
         // Only the proposed configuration has this voter, so it lets the old voters try first. But if the last role ended without
         // serving, the old members may not be able to lead.
-        // After that, old and new voters take *turns*: this one offers itself in some rounds of the election, each of at most
-        // syncLimit, and not in others. Members that lack the proposal can elect only an old voter, but the last commits may be
-        // only on new ones, so both need their chance.
+        // After that, old and new voters take turns: this one offers itself in some rounds of the election,
+        // each of at most syncLimit, and not in others. Members that lack the proposal can elect only an old
+        // voter, but the last commits may be only on new ones, so both need their chance.
         let defers = self.failed_attempts.among(&self.member.members().committed) == 0;
         Candidacy::NewVoter(CandidacyTurns::new(
             defers,

@@ -3,8 +3,6 @@
 //! It applies only what its own disk has, so its clients would wait and read old data. A leader hands over once the lag reaches
 //! `silence_ms`, which is usually an eighth of `syncLimit`. A follower sends its clients away until the disk keeps up again. If
 //! all disks are slow, none is behind a quorum, and nothing happens.
-//!
-//! The `mutant!` switches inject bugs for the simulator, and do nothing in a release.
 
 use super::{CtxParts, Peer, RoleState};
 use crate::effect::Observation;
@@ -15,12 +13,11 @@ impl Peer {
     pub(super) fn watch_disk(&mut self, parts: &mut CtxParts<'_>) {
         // An observer logs only after the commit, so it cannot tell whether the other disks are faster.
         let observes = matches!(&self.role, RoleState::Learning(learner) if learner.observer);
-        // `serves` is `None` without a role, and `Some(false)` during the synchronization.
         if self.serves() != Some(true) || observes || mutant!("slow_disk_serves") {
             return self.member.disk_lag.suspend(parts.now.mono);
         }
         let (member, now) = (&mut self.member, parts.now.mono);
-        // `held_since` is set while appends wait in memory for free space on the disk. That wait does not count as lag.
+        // A wait for free space on the disk does not count as lag.
         let lag_ms = member.disk_lag.measure(
             &member.journal,
             member.io.held_since().is_some(),

@@ -52,8 +52,7 @@ impl Peer {
         let behind_intact_members =
             if may_be_wrong { 2 * self.member.config.election_finalize_ms } else { 0 };
 
-        // `pause_ms` is this member's pause between two failed attempts to lead or follow. The others pause too, and with a short
-        // tick they would always come too late.
+        // The others pause between two attempts too, and with a short tick they would always come too late.
         let give_way_ms = self.member.ticks_ms(GIVE_WAY_TICKS).max(2 * self.pause_ms());
         // `gave_way`: the member has just ended its leadership because of the suspicion.
         behind_intact_members + if self.gave_way { give_way_ms } else { 0 }

@@ -1,20 +1,16 @@
 //! What a member does if its data is damaged or has diverged.
 //!
-//! Data has *diverged* if its files are intact, but other members have shown its tree to be wrong.
-//!
 //! The member normally stays up, because a process that has exited takes no orders. But it neither votes nor serves: it reports
 //! what is wrong, and accepts admin actions. [`AdminAction::Resync`] moves its files away, and replaces them by a leader's
-//! snapshot. The operator asks for that *resync*, or the member does so itself.
+//! snapshot. The operator asks for that resync, or the member does so itself.
 //!
 //! The process exits if it is standalone or stopping. Otherwise the setting `data.unusable` ([`OnUnusable`]) decides. With `wait`
 //! it stays up, with `resync` only if a resync can help, and with `exit` only if it has undone an earlier resync and can begin
 //! another.
 //!
-//! If the member knows what it has acknowledged, it keeps that position, an epoch and a zxid, through the resync, and votes only
+//! If the member knows what it has acknowledged, it keeps that position through the resync, and votes only
 //! for a candidate that has as much. So one intact member is enough to repair a majority. Without an intact one, the members
 //! repair each other's logs: see [`super::log_repair`].
-//!
-//! The `mutate!` and `mutant!` switches inject bugs for the simulator, and do nothing in a release.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -46,7 +42,7 @@ impl Peer {
 
         let stays_up = resyncs_at_once || self.member.config.on_unusable == OnUnusable::Wait;
         let is_standalone = self.member.config.membership.is_none();
-        // A standalone server has no leader to take a snapshot from. `drain` is set while the process stops.
+        // A standalone server has no leader to take a snapshot from.
         if !stays_up || is_standalone || self.drain.is_some() {
             return self.halt(parts, HaltReason::CorruptData(why));
         }
@@ -65,7 +61,7 @@ impl Peer {
         // The tree is given up, and with it any suspicion of divergence and any trust of a person.
         self.member.data_state.forget_tree();
         if let Some(damage) = &damage {
-            // The load has failed, so only the report of the damage shows an operator's order to take part in nothing.
+            // The load has failed, so only the report of the damage shows a fence.
             self.member.data_state.found_fence(damage.fence.clone());
         }
 
@@ -133,7 +129,7 @@ impl Peer {
         }
     }
 
-    /// `None` without a log repair, and while an operator has told the member to take part in nothing. `offers_its_logs` tests
+    /// `None` without a log repair, and while the member is fenced. `offers_its_logs` tests
     /// both.
     fn log_repair_deadline(&self) -> Option<Instant> {
         if !self.offers_its_logs() {
@@ -163,15 +159,14 @@ impl Peer {
         }
 
         let Some(repair) = self.role.repair() else { return };
-        // `stored` returns true when the logs are complete. The member then needs no resync, and reads its disk again.
+        // With complete logs the member needs no resync, and reads its disk again.
         if repair.stored(&mut parts.ctx(&mut self.member), result) {
             self.drop_own_action();
             self.leave(parts, "the other members have repaired the logs");
         }
     }
 
-    /// When [`Self::request_own_resync`] is due. A resync would remove a *fence*, an operator's order to take part in nothing, so
-    /// a fenced member waits.
+    /// When [`Self::request_own_resync`] is due. A resync would remove a fence, so a fenced member waits.
     fn resync_deadline(&self) -> Option<Instant> {
         let is_free = self.running_action.is_none() && self.member.data_state.fence().is_none();
         if is_free { self.unusable()?.resyncs_at } else { None }

@@ -1,23 +1,12 @@
 //! Runs the elections of a member that may have acknowledged more than it has, because it is empty or restored.
 //!
-//! [`decide_vote`] decides from the reports of the other voters whether the member may vote. This file records those reports, applies
-//! each decision to the running election. [`super::vote_waits`] tells the user why the member waits. This file also builds the report with which each member,
+//! [`decide_vote`] decides from the reports of the other voters whether the member may vote. This file
+//! records those reports, and applies each decision to the running election. [`super::vote_waits`] tells the
+//! user why the member waits. This file also builds the report with which each member,
 //! an intact one too, answers the others.
 //!
-//! # Terms
-//! - A *position* is an epoch and a zxid. A *report* has a member's position, and says how far others can rely on its data.
-//! - The [`VotingRule`] says whether a member votes with its own log, only for a log that reaches a position, or not at all.
-//! - The *store* reads and writes the files. Its *hard state* is the file that records how far the member has acknowledged.
-//! - In a *resync*, a member *quarantines* its files, which moves them away, and waits for a leader's snapshot.
-//! - A *fenced* member has an operator's order to take part in nothing. An *unusable* one has damaged or diverged data.
-//! - A member has `no_history` if it has lost or quarantined its files. An *empty* one has a history, with nothing logged in it.
-//! - A *bound* is a position that a member without files cannot have acknowledged beyond. It may vote for a log that reaches it.
-//! - A *log repair* fetches the transactions that damaged logs lack from other members.
-//! - A report's kind is `Intact` if the sender has all that it has acknowledged, `Restored` if it may have less, `CannotLead` if
-//!   it cannot lead with its data at present, and `Unknown` if it cannot tell how much it has.
-//!
-//! The zxid 1/5 is transaction 5 of epoch 1. The `mutate!` and `mutant!` switches inject bugs for the simulator, and do nothing
-//! in a release.
+//! A *bound* is a position that a member without files cannot have acknowledged beyond. It may vote for a log
+//! that reaches it.
 
 use zk_jute::damage::{Consent, LogPosition, covers};
 use zk_jute::election::{Notification, PeerState};
@@ -324,7 +313,6 @@ impl Peer {
         let Some(required) = data_state.recorded_requirement() else { return false };
         // A log repair cannot correct a wrong tree, or reach a position that the member has only heard of from another voter.
         let is_repairable = data_state.quarantined().is_some_and(|quarantined| quarantined.may_repair_log);
-        // `running_action` is a request of the operator or of a person that has no answer yet.
         if !is_repairable || self.running_action.is_some() {
             return false;
         }

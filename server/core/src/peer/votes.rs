@@ -1,15 +1,9 @@
 //! Notifications in and out, whatever the role (upstream `FastLeaderElection.WorkerReceiver`).
 //!
-//! # Terms
-//! - A *question* is a notification that asks for the vote of its receiver, and is no vote itself. A member asks before it
-//!   *quarantines* its data, which moves the files away so that a leader's snapshot can replace them.
-//! - A *report* is a comment in a notification that says where the sender's log ends, and how far others can rely on it.
-//! - A *recovering voter* has lost or quarantined its data. It votes only for others that have what it had acknowledged. That
-//!   epoch and zxid are its *required position*.
-//! - `members().seen` is a configuration that is proposed and not yet committed.
-//! - `version: 2` is upstream's format of a notification that carries the configuration.
+//! A *question* is a notification that asks for the vote of its receiver, and is no vote itself. A member
+//! asks before it quarantines its data.
 //!
-//! The `mutate!` and `mutant!` switches inject bugs for the simulator, and do nothing in a release.
+//! `version: 2` is upstream's format of a notification that carries the configuration.
 
 use zk_jute::election::{Notification, PeerState};
 use zk_jute::{ServerId, Zxid};

@@ -66,7 +66,7 @@ impl ProxiedSession {
         } else if response.session_id != self.request.session_id {
             HandshakeVerdict::GiveUp("it has expired, or it was a local session")
         } else if !movable {
-            HandshakeVerdict::TryAnother("it is a Java server or an earlier release")
+            HandshakeVerdict::TryAnother("it is a Java server")
         } else if response.password != self.request.password {
             // The members may soon stop accepting the old one.
             HandshakeVerdict::GiveUp("it has a new password, which the client gets only when it connects")

@@ -1,19 +1,15 @@
 //! Checks, from the votes of the other members, whether an admin action that gives up data is safe.
 //!
-//! `initialize` lets a member vote with an empty history, and `resync` *quarantines* its files: it moves them away, to replace
-//! them by a leader's snapshot. Before either, the member polls the other voters. The functions here read the answers from
-//! [`VoterReplies`], and change nothing.
+//! `initialize` lets a member vote with an empty history, and `resync` quarantines its files. Before either,
+//! the member polls the other voters. The functions here read the answers from [`VoterReplies`], and change
+//! nothing.
 //!
 //! An answer does not say whether it answers the poll or an earlier vote of the asker, so its sender cannot know that a resync
 //! depends on it. Each answer therefore has the flag `Unreliable` (`is_reliable` is false) while no member may give up data
 //! because of it: for example, the sender may lack its leader's data, or is about to leave.
 //!
-//! An answer is *confirmed* once the voter has sent three, because the first messages of a connection may be old ones. Until then
-//! the voter is *silent*, but its answer can already prevent an `initialize`. A *candidate* is the member that a voter without a
-//! leader votes for. It *covers* a position, which is an epoch and a zxid, if its own is at least as high or has the same zxid.
-//!
-//! The zxid 1/3 is transaction 3 of epoch 1. The `mutate!` and `mutant!` switches inject bugs for the simulator, and do nothing
-//! in a release.
+//! An answer counts in full only once it is [confirmed](super::voter_replies::MESSAGES_TO_CONFIRM). Until
+//! then the voter is *silent*, but its answer can already prevent an `initialize`.
 
 use zk_jute::damage::{LogPosition, covers};
 use zk_jute::election::PeerState;

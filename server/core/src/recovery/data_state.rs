@@ -6,17 +6,6 @@
 //!   not, the member does not vote with its own log: see [`VotingRule`] and [`super::voting`].
 //! - **Is the tree the same as that of the others?** If a digest differs, the member suspects divergence. It then still votes, but it
 //!   serves no client and writes no snapshot until a leader has compared the trees: see [`super::tree_comparison`].
-//!
-//! # Terms
-//! - The *store* is the code outside the core that reads and writes the files. A *load* is its reading of the whole directory.
-//! - A *position* is an epoch and a zxid. The *hard state* is the file that records up to which position the member has
-//!   acknowledged.
-//! - In a *resync*, the member *quarantines* its files, which moves them away, and takes a leader's snapshot.
-//! - A *fence* is an operator's order to take part in nothing.
-//! - A tree is *proven* if a quorum has built the same one, if all voters have it, or if a person has trusted it.
-//!
-//! `server/ARCHITECTURE.md` numbers the invariants. The `mutate!` and `mutant!` switches inject bugs for the simulator, and do
-//! nothing in a release.
 
 use std::sync::Arc;
 
@@ -35,7 +24,7 @@ pub(crate) enum Refutation {
     /// A TRUNC or the digest of a transaction. The member keeps a copy of its files, unless both histories turn out to end with
     /// the same zxid and digest.
     Log,
-    /// The comparison of the trees by their *fingerprints*, hashes that cover more than digests do. Equal digests do not rule
+    /// The comparison of the trees by their fingerprints. Equal digests do not rule
     /// out such a difference, so the member keeps a copy of its files in any case.
     Fingerprint,
 }
@@ -46,7 +35,9 @@ pub(crate) enum VotingRule {
     /// It votes with its own history, and may lead.
     #[default]
     Own,
-    /// It votes only for another member, whose log reaches this position. It has lost that data itself.
+    /// It is a *recovering voter*: it has lost data that it may have acknowledged, up to this *required
+    /// position*. So it votes only for another member, whose log [covers](zk_jute::damage::covers) that
+    /// position.
     Requires(LogPosition),
     /// It does not vote, because it cannot tell what it has acknowledged.
     Abstains,
@@ -175,7 +166,6 @@ impl DataState {
 
     /// The rule of a member that may have acknowledged more than it has, until it has heard enough voters.
     pub(crate) fn voting_rule_while_waiting(&self) -> VotingRule {
-        // `at_most` is the last acknowledged position in the member's own hard state. It is None if that file may lag.
         let recorded = self.unverified().and_then(|unverified| unverified.at_most);
         recorded.or(self.acknowledged_at_most).map_or(VotingRule::Abstains, VotingRule::Requires)
     }
@@ -253,8 +243,9 @@ impl DataState {
         )
     }
 
-    /// What the own files have against `tree`. A later digest that fits clears a wrong earlier one. It does not clear a changed
-    /// snapshot, because digests do not cover ACLs.
+    /// The *objection* of the own files to `tree`: it lacks the last digest in the log, or the snapshot that
+    /// it was loaded from no longer has the fingerprint with which it was written. A later digest that fits
+    /// clears a wrong earlier one. It does not clear a changed snapshot, because digests do not cover ACLs.
     pub(crate) fn objection_to(&self, tree: &DataTree) -> Option<SuspectedDivergence> {
         let changed = self
             .suspected_divergence

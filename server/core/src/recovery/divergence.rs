@@ -1,6 +1,4 @@
 //! Why a member serves no client although its files are intact: it suspects that its tree differs from that of the others.
-//!
-//! A leader logs a digest of the whole tree with each transaction. A tree *fits its log* if it has those digests.
 
 use std::fmt;
 

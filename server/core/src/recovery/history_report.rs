@@ -1,7 +1,7 @@
 //! What a member without a leader tells the other voters about its own data.
 //!
 //! A vote does not show that: it may be for another member, or the sender may have no vote at all. So the sender adds a report, as a
-//! comment before the configuration in its notification. Java members and earlier releases skip comments.
+//! comment before the configuration in its notification. Java members skip comments.
 
 use zk_jute::damage::LogPosition;
 use zk_jute::election::{Notification, PeerState};
@@ -18,8 +18,8 @@ pub(crate) enum HistoryKind {
     Intact,
     /// It is empty, or its files look restored.
     Restored,
-    /// It cannot lead with its data. It has damaged files, has moved its files away to replace them by a leader's, is reading its
-    /// disk again, or is *fenced*: an operator has told it to take part in nothing.
+    /// It cannot lead with its data. It has damaged files, has quarantined them, is reading its disk again,
+    /// or is fenced.
     CannotLead,
     /// It does not know how much it has, for example before it has first read its disk.
     Unknown,
@@ -33,14 +33,16 @@ const KINDS: [(HistoryKind, &str); 4] = [
     (HistoryKind::Unknown, "unknown"),
 ];
 
+/// A *report*: where the history of a voter without a leader ends, and how far others can rely on its data.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct HistoryReport {
     pub kind: HistoryKind,
     /// The epoch and the zxid at which the history of the sender ends, or up to which it had acknowledged if its files are
     /// damaged or moved away.
     pub last_acked: LogPosition,
-    /// The last commit that the sender knows the *receiver* to have logged, like Raft's match index. No leader removes a commit. So
-    /// if the log of the receiver ends earlier, its files have gone back to an older state, as after a restore.
+    /// The last commit that the sender knows the receiver to have logged, like Raft's match index. No leader
+    /// removes a commit. So if the log of the receiver ends earlier, its files have gone back to an older
+    /// state, as after a restore.
     pub match_zxid: Zxid,
     /// See [`zk_jute::epochs::EpochTable::oldest_ms`].
     pub oldest_ms: Option<i64>,
@@ -83,7 +85,7 @@ impl HistoryReport {
         Some(Self { kind, last_acked: (epoch, zxid), match_zxid, oldest_ms })
     }
 
-    /// Derives a report from the vote of a Java server or an earlier release. Such a member has no more than the candidate that
+    /// Derives a report from the vote of a Java server. Such a member has no more than the candidate that
     /// it votes for.
     pub(crate) fn of_vote(notification: &Notification, me: ServerId) -> Option<Self> {
         // Only a member that looks for a leader votes. Any other names its leader, and the caller records that separately.

@@ -9,7 +9,7 @@
 //! | [`voter_replies`] | What have the other voters said? This is the only table of their replies. |
 //! | [`voting`] | May this member vote, and for whom? |
 //! | [`vote_wait`] | How do the log and the status explain a wait for other voters? |
-//! | [`action_checks`] | Is it safe to let this member begin empty, or to replace its data by a leader's (a *resync*)? |
+//! | [`action_checks`] | Is it safe to let this member begin empty, or to replace its data by a leader's? |
 //! | [`divergence`], [`tree_comparison`] | Why may the tree of this member be wrong, and whose tree is right? |
 //! | [`resync`] | How far has a resync come? |
 //!

@@ -3,10 +3,10 @@
 //! A person or the Kubernetes operator asks for a resync, or a member with damaged data does so itself. Then:
 //!
 //! 1. The member writes a marker file, so that the resync goes on after a crash.
-//! 2. When it next reads its disk, the old files move into a directory of their own, the *quarantine*.
+//! 2. When it next reads its disk, the old files move into a directory of their own, the quarantine.
 //! 3. The member, which now has no history, joins a leader and gets a snapshot.
 //! 4. It opens a session, the *probe*. The transaction for that carries the leader's digest of the whole tree.
-//! 5. If its own digest is the same, the new data is *proven*. The member removes the marker, and serves.
+//! 5. If its own digest is the same, the new data is proven. The member removes the marker, and serves.
 //!
 //! The data also counts as proven if the leader sends no digest of this server's version, or if this member begins to serve as
 //! the leader. Without a digest the member has nothing to compare with, and as the leader it has the others compare their trees
@@ -36,7 +36,8 @@ pub enum ResyncPhase {
     Failed,
 }
 
-/// One resync of this member.
+/// One *resync*: the member moves its files into a directory of their own, the *quarantine*, and takes a
+/// leader's snapshot in their place.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Resync {
     pub phase: ResyncPhase,

@@ -1,22 +1,19 @@
 //! Decides whether a new leader may serve its tree, given the trees that its learners report.
 //!
 //! A tree can be wrong although each checksum fits, and a leader with a wrong tree would spread it. So NEWLEADER and its ACK
-//! carry a *fingerprint* of the sender's tree, which is upstream's digest and a sum over what that leaves out, such as ACLs. Then
-//! the leader counts the evidence for each tree:
+//! carry the [`Fingerprint`] of the sender's tree. Then the leader counts the evidence for each tree:
 //!
-//! - An *independent replica* is a member that has built its tree itself. Each one counts.
-//! - A *copy* is a member that has installed the snapshot of a leader whose tree was not *proven*: neither a quorum of
-//!   independent replicas, nor all voters, nor a user had confirmed it. If A copies a wrong ACL from C, the two must not outvote
-//!   B. So copies count as one, and only if no independent replica reports their tree.
-//! - A tree *fits the log* if it has the last digest in its member's log. An earlier leader computed that digest, so it counts
-//!   like one more replica, once for each tree.
-//! - Some learners report no tree: Java servers, older releases, and learners that have just received a snapshot. They count
+//! - Each independent replica counts.
+//! - A copy has the snapshot of a leader whose tree was not proven ([`TreeReport::is_copy`]). If A copies a
+//!   wrong ACL from C, the two must not outvote B. So copies count as one, and only if no independent replica
+//!   reports their tree.
+//! - A tree may [fit the log](TreeReport::fits_log). An earlier leader computed the last digest there, so it
+//!   counts like one more replica, once for each tree.
+//! - Some learners report no tree: Java servers, and learners that have just received a snapshot. They count
 //!   for a quorum of followers, but for no tree.
 //!
 //! A *rival* is a reported tree that differs from the leader's. [`ReportedTrees::verdict`] has the rules in their order, and
 //! `zab/leader/confirmation.rs` acts on the result. In the examples, C is the leader.
-//!
-//! The `mutant!` switches inject bugs for the simulator, and do nothing in a release.
 
 use std::cmp::Ordering;
 
@@ -31,11 +28,13 @@ use crate::mutants::mutant;
 pub(crate) struct TreeReport {
     pub zxid: Zxid,
     pub fingerprint: Fingerprint,
-    /// The tree has the last digest in the sender's log, and does not come from a snapshot that has changed on disk.
+    /// The tree *fits its log*: it has the last digest in the sender's log, and does not come from a snapshot
+    /// that has changed on disk. Otherwise it *contradicts* its log.
     pub fits_log: bool,
     /// A user has declared this tree right, with the admin action `trust`.
     pub trusted: bool,
-    /// The tree comes from the snapshot of an unproven leader. See [`crate::admin_actions::Marker::Copy`].
+    /// The tree is a *copy*: it comes from the snapshot of a leader whose tree was not proven. Any other
+    /// member that reports a tree is an *independent replica*. See [`crate::admin_actions::Marker::Copy`].
     pub is_copy: bool,
 }
 

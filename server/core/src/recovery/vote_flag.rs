@@ -1,8 +1,6 @@
 //! Warnings that a member adds to its vote, so that others do not rely on it for more than the election.
 //!
 //! A flag is a comment before the configuration in the notification. Java members skip comments.
-//!
-//! The `mutant!` switches inject bugs for the simulator, and do nothing in a release.
 
 use zk_jute::Zxid;
 use zk_jute::election::Notification;
@@ -13,8 +11,6 @@ use crate::mutants::mutant;
 pub(crate) enum VoteFlag {
     /// No member may give up its data for a leader's because of this answer. The sender may lack the leader's data, be about to
     /// leave, know of a pending reconfiguration, or be a candidate whose tree does not fit the digests in its own log.
-    ///
-    /// Earlier releases look for this flag only in the first line, so a sender adds it last.
     Unreliable,
     /// The sender has an empty history. It may have lost its disk, so its vote does not show what was committed.
     Empty,

@@ -15,8 +15,7 @@
 //! | the last acknowledged position | how much the voter may have acknowledged | this member found its logs damaged | the log repair |
 //! | `Candidate` | whom the voter voted for in a poll | the log repair began, or last asked the voter | the log repair |
 //!
-//! A *position* is an epoch and a zxid. In a *poll*, a member asks all voters before an admin action that gives up data. In a
-//! *log repair*, a member with damaged logs fetches the missing transactions from the others.
+//! In a *poll*, a member asks all voters before an admin action that gives up data.
 
 use std::collections::BTreeMap;
 

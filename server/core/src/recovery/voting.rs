@@ -1,44 +1,40 @@
 //! Decides whether, and for whom, a member may vote if it may have acknowledged more transactions than it has.
 //!
-//! That is the case with a new disk, with restored or copied files, and with a damaged hard state, which is the file in which a
-//! member records how far it has acknowledged. Such a member asks the other voters where their logs end, and [`decide_vote`]
-//! decides from their reports. It is a pure function: the member calls it again after each report, and each tick. Only evidence
+//! That is the case with a new disk, with restored or copied files, and with a damaged hard state. Such a
+//! member asks the other voters where their logs end, and [`decide_vote`] decides from their reports. It is a
+//! pure function: the member calls it again after each report, and each tick. Only evidence
 //! or a person ends a wait, and no timer does.
 //!
-//! # Terms
-//! - A *position* is an epoch and a zxid, which elections compare in this order. The epoch is the member's `currentEpoch`. A
-//!   member that cannot rely on its history names the epoch of its last transaction instead.
-//! - A log *covers* a position if its own position is at least as high, or if it ends at the same zxid.
-//! - A *report* is what a voter without a leader says of its data: its position, and one of the four kinds below. A voter that
-//!   has found a leader sends no further report. Its last one stays, marked with `has_leader`.
-//! - A report is *confirmed* once the voter has sent three, because the first messages of a connection may be old ones. It is
+//! # Reports
+//! - A [report](super::history_report::HistoryReport) has a voter's position, and one of the four kinds
+//!   below. A voter that has found a leader sends no further report. Its last one stays, marked with
+//!   `has_leader`.
+//! - A report counts in full only once it is [confirmed](super::voter_replies::MESSAGES_TO_CONFIRM). It is
 //!   *recent* for `syncLimit` ticks, but at least three. A report that grows old can begin a wait, and never ends one for an
 //!   absent voter.
 //! - Another voter is *absent* if this member has no report of it that is both recent and confirmed, whether or not it runs.
 //!
-//! The position in a report is the field `last_acked`. For a voter whose log loads, that is where the log ends. A voter with a
-//! damaged log reports how far it had acknowledged according to its hard state, or the end of its intact records if that is
-//! later. Example: C acknowledged 1/6 and can read its log only up to 1/3. It reports `CannotLead` with 1/6, or `Unknown` if it
-//! cannot tell. A voter that has moved its files away reports the position that it recorded then, or else its last known
-//! commit.
+//! The position in a report is the field `last_acked`. For a voter whose log loads, that is where the log
+//! ends, with its `currentEpoch`. A member that cannot rely on its history names the epoch of its last
+//! transaction instead. A voter with a damaged log reports how far it had acknowledged according to its hard
+//! state, or the end of its intact records if that is later. Example: C acknowledged 1/6 and can read its log
+//! only up to 1/3. It reports `CannotLead` with 1/6, or `Unknown` if it cannot tell. A voter that has moved
+//! its files away reports the position that it recorded then, or else its last known commit.
 //!
-//! A Java server or an earlier release sends no report, so this member derives one from its vote: `Restored` if the sender is
+//! A Java server sends no report, so this member derives one from its vote: `Restored` if the sender is
 //! empty, and otherwise `Intact` with the position of its candidate, which is an upper bound of its own. A vote for this member
 //! gives no report, because it may be for the history that this member has lost.
 //!
-//! A voter *was restored* (`was_restored`) if any of its reports has had the kind `Restored`, which an empty voter sends too.
-//! That stays set if it later reports `Intact`. It is cleared with all reports when this member has served, or when the voter is
-//! removed.
+//! A voter was restored (`was_restored`) if any of its reports has had the kind `Restored`, which an empty
+//! voter sends too. That stays set if it later reports `Intact`. It is cleared with all reports when this
+//! member has served, or when the voter is removed.
 //!
 //! | [`HistoryKind`] | the voter |
 //! |---|---|
 //! | `Intact` | has all that it has acknowledged, and may lead |
 //! | `Restored` | is empty, or its files look like a backup |
-//! | `CannotLead` | has damaged files, has moved its files away to replace them by a leader's, or is *fenced*: told to stay out |
+//! | `CannotLead` | has damaged files, has quarantined them, or is fenced |
 //! | `Unknown` | cannot tell how much it has, perhaps because it is still reading its disk. It counts as a voter with data |
-//!
-//! The zxid 1/6 is transaction 6 of epoch 1. The `mutate!` and `mutant!` switches inject bugs for the simulator, and do nothing
-//! in a release.
 
 use zk_jute::damage::{LogPosition, covers};
 use zk_jute::{ServerId, Zxid};

@@ -11,7 +11,7 @@ use crate::config::Rules;
 
 /// `cxid` of the multis that precede a `closeSession`. They answer no request.
 pub const SPLIT_CXID: i32 = i32::MIN;
-/// If a Java server or an earlier release loads a snapshot with such a session, it lets the session expire within a tick.
+/// If a Java server loads a snapshot with such a session, it lets the session expire within a tick.
 pub const CLOSING_TIMEOUT: i32 = 0;
 
 /// If `logged` is a chunk of the end of its session: the first node that it deletes.

@@ -1,9 +1,10 @@
 //! The database (upstream `DataTree`, `ZKDatabase`): every znode, the sessions, and the digest that proves them equal
 //! across members.
 //!
-//! All of it is copy-on-write, so a clone takes constant time and *is* a point-in-time snapshot: the snapshot file is
-//! written from it while writes go on, and only pages that change meanwhile are copied. Only committed transactions
-//! ever reach the shared tree (invariant 6), and each one is checked against the digest its leader predicted (invariant 13).
+//! All of it is copy-on-write, so a clone takes constant time and is a point-in-time snapshot: the snapshot
+//! file is written from it while writes go on, and only pages that change meanwhile are copied. Only
+//! committed transactions ever reach the shared tree (invariant 6), and each one is checked against the
+//! digest its leader predicted (invariant 13).
 //!
 //! It imports neither the protocol nor the client connections.
 

@@ -60,8 +60,8 @@ impl StatsTrack {
         Ok(track)
     }
 
-    /// Reads the pairs that are well-formed. An earlier release accepted any text, and one bad pair must not turn off the
-    /// other limits.
+    /// Reads the pairs that are well-formed. Stored data can have any text there, and one bad pair must not
+    /// turn off the other limits.
     fn parse_valid_pairs(data: Option<&[u8]>) -> Self {
         let text = String::from_utf8_lossy(data.unwrap_or_default());
         let values = parts(&text).filter_map(parse_pair).map(|(name, number)| (name.to_owned(), number));
@@ -210,7 +210,7 @@ impl DataTree {
     fn add_to_quota(&mut self, path: &str, bytes: i64, nodes: i64) {
         let Some(root) = self.quota_root(path) else { return };
         let stat = format!("{QUOTA_NODE}{root}/{STAT_NODE}");
-        // What cannot be read stays as it is: an earlier release let clients write anything there.
+        // What cannot be read stays as it is: stored data can have anything there.
         if let Some(Ok(track)) = self.node(&stat).map(|node| StatsTrack::parse(node.data())) {
             let (count, sum) = (track.count().wrapping_add(nodes), track.bytes().wrapping_add(bytes));
             self.put_track(&stat, &track.with_counts(count, sum));

@@ -1,22 +1,10 @@
 //! What this server adds to the packets of ZAB. `PROTOCOL.md` has the table.
 //!
 //! Each addition is an identity in the `auth_info` of a packet: the scheme is its name, and the id a decimal number. Java servers
-//! and earlier releases ignore names that they do not know. A Java learner returns all identities of a PING, so no name that a
+//! ignore names that they do not know. A Java learner returns all identities of a PING, so no name that a
 //! leader reads in a PING may be one that it sends, except `round`. A returned `round` is the right answer, because it names the
 //! PING that the learner answers. `beside` also travels both ways, but only on heartbeat links, which Java learners do not open.
 //! Below, FOLLOWERINFO includes OBSERVERINFO.
-//!
-//! # Terms
-//! - A tree *fits* the digest of a transaction if it has that digest after the transaction. It *contradicts its log* if it lacks
-//!   the last digest in its member's log, or comes from a snapshot that has changed on disk.
-//! - A [`TreeReport`] has the *fingerprint* of a tree: upstream's digest, and the *rest*, a sum over what that leaves out.
-//! - A member is a *copy* if its tree came as the snapshot of an unproven leader, and otherwise an *independent replica*.
-//! - A tree is *trusted* if a user has declared it right. It is *proven* if it is trusted, or if a quorum of independent replicas
-//!   or all voters have it.
-//! - A learner answers the reads of a session only during a *lease*, in which the session cannot have expired. PINGs renew it.
-//! - The *heartbeat link* is a learner's second connection to its leader. It carries only PINGs, which so wait behind no data.
-//! - A session is *resumed* when its client connects again. A *parked* client connection stays open while the leader changes.
-//! - A leader is *established* once a quorum has acknowledged its NEWLEADER. In a *handover*, it resigns in favour of a follower.
 
 use std::marker::PhantomData;
 
@@ -101,7 +89,7 @@ pub(super) const WANTS_TO_LEAD: FlagAddition = FlagAddition("lead");
 pub(super) const FITS_UNTIL: NumberAddition<Zxid> = NumberAddition::named("fits");
 /// SYNC as the first packet of a link, and its answer: the sender repairs its logs, or helps with that.
 pub(super) const LOG_REPAIR: FlagAddition = FlagAddition("refill");
-/// Both of these packets: the *gap*, which is the range of zxids that the damaged logs lack.
+/// Both of these packets: the gap.
 pub(super) const GAP_AFTER: NumberAddition<Zxid> = NumberAddition::named("gap-after");
 pub(super) const GAP_UNTIL: NumberAddition<Zxid> = NumberAddition::named("gap-until");
 /// The answer: the sender's files prove that no transaction of the gap comes before those that it sends. Zxids cannot show that,

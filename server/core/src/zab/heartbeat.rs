@@ -1,20 +1,17 @@
-//! What members of this release add to PING, and what the side that serves a learner knows from the answers.
+//! What this server adds to PING, and what the side that serves a learner knows from the answers.
 //!
-//! A member answers a session only while that cannot have expired (invariant 22). This *lease* starts when a quorum last
-//! confirmed the leader, so a learner must know that time by its own clock.
+//! A member answers a session only while that cannot have expired (invariant 22). This lease starts when a
+//! quorum last confirmed the leader, so a learner must know that time by its own clock.
 //!
-//! A leader numbers its PINGs in *rounds*. A learner answers with the round and with the time of its own clock. The next PING
-//! returns that time, set back to the last round that a quorum has answered. So no two clocks are compared.
+//! A leader numbers its PINGs in rounds. A learner answers with the round and with the time of its own clock.
+//! The next PING returns that time, set back to the last round that a quorum has answered. So no two clocks
+//! are compared.
 //!
 //! For example, B answers at 50,000 by its clock. The answer reaches leader A at 1,000 by A's clock, and A sent the last
 //! confirmed round at 700. The leases of B then start at 49,700.
 //!
 //! These times are `real_now`. The clock of a member's timers stops while its process is paused, but a lease must run out then
 //! too, because the other members go on.
-//!
-//! A *heartbeat link* is a learner's second connection to its leader, which carries only PINGs.
-//!
-//! `server/ARCHITECTURE.md` numbers the invariants.
 
 use zk_jute::quorum::{PacketType, QuorumPacket};
 
@@ -156,7 +153,6 @@ impl PingAnswers {
     /// Translates `confirmed` into the learner's clock. The result is never later than the learner's last answer.
     fn lease_start(&self, confirmed: Instant) -> Option<Instant> {
         let answer = self.last_answer?;
-        // `ms_since` gives 0 if `confirmed` is later than the answer's arrival.
         let age_ms = answer.received.ms_since(confirmed);
         let start_ms = answer.sent.ms_since(Instant(0)).saturating_sub(age_ms);
         Some(Instant(0).plus_ms(start_ms))

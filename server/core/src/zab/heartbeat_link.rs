@@ -1,7 +1,7 @@
 //! The second link of a learner, as its leader or observer master sees it. It carries only PINGs.
 //!
-//! A learner answers its clients only while it has a *lease*, a time in which their sessions cannot have expired. The leader's
-//! numbered *rounds* of PINGs renew it, and the learner's answers *report* the sessions that it has heard from. The buffers of
+//! A learner answers its clients only during their leases. The leader's rounds of PINGs renew them, and the
+//! learner's answers report the sessions that it has heard from. The buffers of
 //! TCP and of the network hold seconds of data, and leases must not wait behind that.
 //!
 //! The link for data keeps its own PINGs, and only those show that a member is silent. So the loss of a heartbeat link ends no
@@ -9,9 +9,6 @@
 //!
 //! A lease must not overtake the expiry of a session (invariant 22). So this link announces each expiry that follows its start,
 //! and its leases count only when the learner has the expiries before that.
-//!
-//! `server/ARCHITECTURE.md` numbers the invariants. The `mutant!` switches inject bugs for the simulator, and do nothing in a
-//! release.
 
 use zk_jute::quorum::{PacketType, QuorumPacket};
 use zk_jute::{SessionId, Zxid};
@@ -25,6 +22,8 @@ use crate::input::LinkId;
 use crate::mutants::mutant;
 use crate::time::Instant;
 
+/// A *heartbeat link*: a learner's second connection to its leader. It carries only PINGs, which so wait
+/// behind no data.
 #[derive(Debug)]
 pub(super) struct HeartbeatLink {
     pub link: LinkId,
@@ -65,8 +64,7 @@ impl HeartbeatLink {
         let ping = of_round(bare(PacketType::Ping, Zxid::ZERO), round, None);
         let ping = LEASE_AFTER.add(ping, self.lease_after);
 
-        // `confirmed` is the time until which a quorum is known to have followed the leader, and to have reported its sessions.
-        // The lease counts from there. With `None`, the PING grants none.
+        // Without a start, the PING grants no lease.
         let lease_start = if self.counts(data_link) { Some(ctx.member.shared.confirmed()) } else { None };
         let ping = self.answers.sending(ping, lease_start);
         self.send(ping, ctx.out);

@@ -9,9 +9,6 @@
 //!
 //! While the disk lacks space, appends are *held* in front of the stream. `zab/member/space.rs` decides for how long. They get
 //! their numbers only when they are released, so a few operations can overtake them: see [`IoStream::submit`].
-//!
-//! `server/ARCHITECTURE.md` numbers the invariants. The `mutate!` and `mutant!` switches inject bugs for the simulator, and do
-//! nothing in a release.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -92,8 +89,8 @@ pub(crate) struct IoStream {
 impl IoStream {
     /// Emits `op`. To keep the order, it normally releases all held appends first, even if the disk still lacks space.
     pub(crate) fn submit(&mut self, op: PersistOp, out: &mut dyn Sink) -> IoId {
-        // The start of a new log file overtakes them, so that they go into that file. A configuration and a *marker file*, which
-        // records a decision such as an admin action, may be ahead of the log. If they released the appends, a reconfiguration or
+        // The start of a new log file overtakes them, so that they go into that file. A configuration and a
+        // marker file may be ahead of the log. If they released the appends, a reconfiguration or
         // an admin action behind a long backlog would fill the volume.
         let is_configuration = matches!(op, PersistOp::WriteMembers(_) | PersistOp::WriteSeenMembers(_));
         mutate!(mutant!("configuration_releases_backlog") => is_configuration = false);
@@ -134,6 +131,7 @@ impl IoStream {
         self.held.front().map(|oldest| oldest.since)
     }
 
+    /// The bytes of the appends that wait for disk space.
     pub(crate) const fn held_bytes(&self) -> usize {
         self.held_bytes
     }

@@ -10,15 +10,10 @@
 //! wait to be applied. The disk has not completed the *unlogged* ones yet. `committed` moves independently of `durable`: a
 //! quorum of other members can commit what this disk still lacks.
 //!
-//! The *weight* of a transaction is the memory that it takes, and its *bytes* are its size in the log.
-//!
 //! The journal guarantees that zxids are contiguous, that `applied <= durable <= appended`, and that `applied <= committed`
-//! unless the tree is *tentative*: a start has applied transactions that are not known to be committed (invariant 20). For the
-//! shared tree, it hands out only what is both committed and logged here (invariant 6). From `replace_history` until `installed`
-//! or `reset`, `applied` and `committed` still describe the old tree, and may exceed `durable`.
-//!
-//! `server/ARCHITECTURE.md` numbers the invariants. The `mutate!` and `mutant!` switches inject bugs for the simulator, and do
-//! nothing in a release.
+//! unless the tree is tentative (invariant 20). For the shared tree, it hands out only what is both committed
+//! and logged here (invariant 6). From `replace_history` until `installed` or `reset`, `applied` and
+//! `committed` still describe the old tree, and may exceed `durable`.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -75,7 +70,11 @@ pub(crate) struct WindowLimit {
     pub weight: usize,
 }
 
-/// The log as the protocol sees it. [`crate::intake`] bounds its size.
+/// The *journal*: what the member knows of its log, in memory. [`crate::intake`] bounds its size.
+///
+/// Its transactions are `applied` to the tree up to one zxid, `appended` up to what was handed to the disk,
+/// and `durable` up to the last fsync. Their `bytes` are their size in the log, and their `weight` is their
+/// size in memory.
 #[derive(Debug)]
 pub(crate) struct Journal {
     applied: Zxid,

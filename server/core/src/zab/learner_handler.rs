@@ -6,16 +6,7 @@
 //!
 //! The handler also finds a learner that is overdue: it is silent, or it does not acknowledge in time. Its owner decides when to
 //! synchronize or to drop it. A learner has a *link for data*, which identifies the handler, and may add a [heartbeat
-//! link](HeartbeatLink), whose PINGs wait behind no data.
-//!
-//! # Terms
-//! - A leader is *established* once a quorum has its history. A *long DIFF* is one that it sends in parts from its logs.
-//! - The leader numbers its PINGs in *rounds*. They renew the *leases* of a learner, during which it may answer its sessions.
-//! - A *recovering voter* has lost its data, and knows how much it may have acknowledged.
-//! - The *table of epochs* has the last zxid of each epoch, and so says whether a history contains a transaction.
-//!
-//! `server/ARCHITECTURE.md` numbers the invariants. The `mutate!` and `mutant!` switches inject bugs for the simulator, and do
-//! nothing in a release.
+//! link](HeartbeatLink).
 
 use std::sync::Arc;
 
@@ -73,7 +64,7 @@ pub(crate) enum EpochAgreement {
     EpochAndHistory,
 }
 
-/// Whether a learner gets a DIFF from the logs in parts.
+/// Whether a learner gets a *long DIFF*, which an established leader sends in parts from its logs.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum LongDiff {
     /// The learner would keep all parts in memory, or the writes have outrun its last long DIFF.
@@ -277,7 +268,7 @@ impl LearnerHandler {
     /// The start of this member's leases, if the learner may share them.
     /// That is the last time at which this member is known to have had a quorum behind it.
     fn lease_start(&self, ctx: &Ctx<'_>) -> Option<Instant> {
-        // `last_expiry` is the last transaction that ends an expired session. An observer gets it only after its commit. With a
+        // An observer gets the transaction that ends an expired session only after its commit. With a
         // new lease before that, it would answer the expired session.
         let lacks_expiry = self.last_queued < ctx.member.last_expiry;
         if lacks_expiry { None } else { Some(ctx.member.shared.confirmed()) }
@@ -630,7 +621,7 @@ fn first_packet(ctx: &Ctx<'_>, kind: PacketType, zxid: Zxid, tree: Option<TreeRe
     mutate!(mutant!("divergence_not_admitted") => has_diverged = false);
 
     // CONTRADICTS_LOG adds that it is still open whether the tree or the log is wrong, so the learner logs only what fits its own
-    // tree. A person who *trusts* this member has settled that: its tree counts.
+    // tree. A person who trusts this member has settled that: its tree counts.
     let data_state = &ctx.member.data_state;
     let is_suspected = data_state.suspected_divergence().is_some() && !data_state.is_trusted();
     mutate!(mutant!("suspect_history_sent") => is_suspected = false);

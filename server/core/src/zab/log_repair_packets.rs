@@ -1,16 +1,10 @@
-//! The packets of a *log repair*, in which a damaged member fetches the transactions of a gap in its log from another member.
+//! The packets of a log repair: a request for a [gap](zk_jute::damage::LogGap), and the response with an
+//! [offer](zk_jute::damage::RepairOffer).
 //!
-//! Each link carries one request and one response. Both are a SYNC with the flag `LOG_REPAIR`. A Java server or an earlier
-//! release closes a link that begins with that packet.
+//! Each link carries one request and one response. Both are a SYNC with the flag `LOG_REPAIR`. A Java server
+//! closes a link that begins with that packet.
 //!
 //! Apart from the transactions, all fields travel as named numbers in `auth_info`: see [`super::additions`].
-//!
-//! # Terms
-//! - A *gap* is the range of zxids after `after`, up to and including `until`.
-//! - An *offer* is a run of consecutive transactions from the start of a gap. It may end before the gap does. Its `is_next` says
-//!   that the sender's files prove that no transaction comes between `after` and the run. Zxids alone cannot show that, because
-//!   the first transaction of an epoch can follow any other.
-//! - The *acknowledged position* of a member is its current epoch and the last zxid that it may have acknowledged.
 
 use zk_jute::damage::{LogGap, LogPosition, RepairOffer};
 use zk_jute::quorum::{PacketType, QuorumPacket};

@@ -6,13 +6,8 @@
 //! Each voter must hold the whole tree. So a learner tells its leader its headroom, and the smallest of a voter limits the data
 //! of the ensemble. A leader tells how many bytes of requests it takes from a learner.
 //!
-//! The *weight* of a transaction is the memory that it takes at a leader, parsed and with its request. A snapshot shares its
-//! nodes with the tree, so each change while it is written keeps one more *old node* in memory.
-//!
-//! The *backlog* is the answers and events that wait to be sent to clients. The *footprint* of a tree is its counted bytes. Its
-//! *age* adds a running count of the bytes that changes have replaced, so two ages bound the old nodes of a snapshot.
-//!
-//! The `mutate!` and `mutant!` switches inject bugs for the simulator, and do nothing in a release.
+//! A snapshot shares its nodes with the tree, so each change while it is written keeps one more *old node* in
+//! memory. Two [ages](crate::config::TreeAge) of the tree bound those.
 
 use std::collections::BTreeMap;
 

@@ -6,9 +6,8 @@
 //! Its observers get exactly the transactions that this follower applies, whether they came during its own
 //! synchronization or later. There is no second queue of proposals that could miss one (ZOOKEEPER-5088).
 //!
-//! Like a leader, it renews the *leases* of its observers with each PING. They may answer their sessions only during a lease. An
-//! observer may open a second connection for those PINGs, its *heartbeat link*. It answers a PING with *touches*, the sessions
-//! that it has heard from, which the leader needs to keep them alive.
+//! Like a leader, it renews the leases of its observers with each PING. An observer may open a heartbeat link
+//! for those PINGs. It answers a PING with its touches, which the leader needs to keep those sessions alive.
 //!
 //! A `TreeReport` has a fingerprint of the sender's tree at a zxid, by which an observer finds out that its tree is wrong. This
 //! follower sends one only if it has compared its own tree with other members (`confirmed_report`).

@@ -1,9 +1,9 @@
 //! The sessions that a leader closes in chunks.
 //!
-//! One transaction that deleted all ephemeral nodes of a very large session would silence older members: a Java server cannot end
-//! such a session at all (ZOOKEEPER-4306). So the leader prepares the same `closeSession` again and again. Each time gives a
-//! *chunk* that deletes some nodes, and the last gives the close itself. A session has one chunk in flight, so other requests are
-//! proposed between two.
+//! One transaction that deleted all ephemeral nodes of a very large session would silence Java members, which
+//! cannot end such a session at all (ZOOKEEPER-4306). So the leader prepares the same `closeSession` again
+//! and again. Each time gives a *chunk* that deletes some nodes, and the last gives the close itself. A
+//! session has one chunk in flight, so other requests are proposed between two.
 
 use std::collections::VecDeque;
 

@@ -11,15 +11,11 @@
 //!
 //! Two things are not worth keeping: a history without data that a SNAP replaces, and a tail without a write. [`OwnHistory`]
 //! decides for a TRUNC, and refuses one that would remove a commit. For a SNAP, the old tree must leave memory before the new one
-//! arrives, so [`OutlinedHistory`] decides with an *outline* of it, which has only what the comparison needs.
+//! arrives, so [`OutlinedHistory`] decides with an [outline](crate::tree::TreeOutline) of it, which has only
+//! what the comparison needs.
 //!
-//! A *tentative* tree has transactions that a start has applied without knowing that they are committed. They count as committed
-//! here, because they are in the tree and cannot be taken out of it. That can only keep more.
-//!
-//! A tree *has data* if clients have stored something in it that outlives their sessions. The *table of epochs* has the last zxid
-//! of each epoch of a history, and so says whether that history contains a transaction.
-//!
-//! `server/ARCHITECTURE.md` numbers the invariants.
+//! The transactions of a tentative tree count as committed here, because they cannot be taken out of it. That
+//! can only keep more.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -5,18 +5,16 @@
 //! proposes the transactions that it gets back. The server also makes requests of its own: it closes expired sessions, and
 //! deletes containers and TTL nodes.
 //!
-//! Two kinds of request take more than one *step*, which is the core's handling of one input:
+//! Two kinds of request take more than one step:
 //!
-//! - A *long request* is prepared by a job on another thread, from copies of the tree and of the outstanding changes. The job
-//!   uses the next zxid, so other requests wait. One that cannot wait makes the primary prepare the long request at once, and the
-//!   result of the job is dropped.
-//! - The close of a very large session is split into *chunks*, which each delete some of its ephemeral nodes: see [`OpenCloses`].
+//! - A [`LongRequest`] is prepared by a job on another thread, from copies of the tree and of the outstanding
+//!   changes. The job uses the next zxid, so other requests wait. One that cannot wait makes the primary
+//!   prepare the long request at once, and the result of the job is dropped.
+//! - The close of a very large session is split into chunks, which each delete some of its ephemeral nodes:
+//!   see [`OpenCloses`].
 //!
 //! `Prep` checks a request and makes its transaction. It keeps the *outstanding changes*, which are proposed and not yet in the
-//! tree. A *local* session is known only to the member of its client.
-//!
-//! `server/ARCHITECTURE.md` numbers the invariants. The `mutant!` switches inject bugs for the simulator, and do nothing in a
-//! release.
+//! tree.
 
 use std::sync::Arc;
 
@@ -55,7 +53,7 @@ struct LongRequest {
     job: Option<JobId>,
 }
 
-/// Orders writes and owns the sessions.
+/// The part of an established leader or a standalone server that orders writes and owns the sessions.
 #[derive(Debug)]
 pub(crate) struct Primary {
     prep: Prep,
@@ -232,7 +230,6 @@ impl Primary {
 
     /// Hands the long request to a job, as soon as the outstanding changes are few enough to copy.
     fn start_job(&mut self, ctx: &mut Ctx<'_>) -> Result<(), RoleEnd> {
-        // `atomic_nodes` is the most nodes that a request may change without a job.
         if self.prep.outstanding_changes() > 2 * ctx.member.config.rules.atomic_nodes() {
             return Ok(());
         }

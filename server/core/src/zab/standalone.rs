@@ -2,9 +2,8 @@
 //!
 //! [`Primary`] orders the writes, as it does for a leader. This role only commits them when the disk has them.
 //!
-//! A *long request* is so large that a *job* on another thread turns it into a transaction. The server's *own requests* close
-//! expired sessions, and delete containers and TTL nodes. `Primary` returns the transactions for a leader to propose. It has
-//! appended them to the log already, so this role drops them.
+//! It drops the transactions that `Primary` returns for a leader to propose, because they are in the log
+//! already.
 
 use super::member::{Ctx, RoleResult};
 use super::primary::Primary;

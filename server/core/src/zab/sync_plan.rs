@@ -1,10 +1,9 @@
 //! How a leader synchronizes a learner (upstream `LearnerHandler.syncFollower`): DIFF, TRUNC or SNAP.
 //!
-//! The plan is computed only from the *journal*, the end of the history that is in memory without a gap. A learner that is
-//! further behind gets a DIFF from the logs if those have all that it lacks, and otherwise a SNAP. The caller,
-//! `LearnerHandler::plan`, can choose a SNAP without asking here, as when a DIFF could fill the learner's disk.
-//!
-//! The zxid 1/3 is transaction 3 of epoch 1.
+//! The plan is computed only from the journal, which has the end of the history without a gap. A learner that
+//! is further behind gets a DIFF from the logs if those have all that it lacks, and otherwise a SNAP. The
+//! caller, `LearnerHandler::plan`, can choose a SNAP without asking here, as when a DIFF could fill the
+//! learner's disk.
 
 use zk_jute::Zxid;
 

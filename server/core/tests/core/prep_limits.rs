@@ -97,7 +97,7 @@ fn a_malformed_quota_node_is_refused() {
     leader.ok(&create_with("/q/zookeeper_limits", Some(b"an ordinary node")));
 }
 
-/// Applies a `setData` that no leader has checked, as the log of an earlier release may have it.
+/// Applies a `setData` that no leader has checked, as a stored log may have it.
 fn apply_unchecked(leader: &mut Leader, path: &str, data: &'static [u8], version: i32) {
     let mut logged = leader.ask(&set_data(path, b"", -1));
     logged.txn = Txn::SetData { path: path.into(), data: Some(data.into()), version };

@@ -5,16 +5,10 @@
 //! - A write waits for its transaction. As in upstream's `CommitProcessor`, a transaction answers the first request in the
 //!   queue of its session, and only if the xid is the same. So a request of an earlier connection never gets the answer to a
 //!   later one.
-//! - A `sync` has no transaction. It is answered *in turn*: after every write before it and before any behind it, and when this
-//!   member has applied what the leader had committed. The close of a local session has no transaction either, and waits like a
-//!   `sync` that the leader has answered.
+//! - A `sync` has no transaction. It is answered in turn: after every write before it and before any behind
+//!   it, and when this member has applied what the leader had committed. The close of a local session has no
+//!   transaction either, and waits like a `sync` that the leader has answered.
 //! - A handshake waits outside the queues, until its session is created or resumed.
-//!
-//! Connections are *parked* while they stay open between two leaders. A *session handoff* gives a proxy the watches of a session,
-//! so that it can move the session to another member. A *chunk* is one of the transactions in which a large session ends.
-//!
-//! `server/ARCHITECTURE.md` numbers the invariants. The `mutate!` and `mutant!` switches inject bugs for the simulator, and do
-//! nothing in a release.
 
 mod parking;
 

@@ -1,14 +1,9 @@
-//! The requests of *parked* connections, which stay open while the leader changes. Each write happens once (invariant 23).
+//! The requests of parked connections. Each write happens once (invariant 23).
 //!
 //! When the next epoch serves, a write of the last one is in the history or never will be. The synchronization has answered
 //! those in the history, which are a prefix of each session's queue. The member sends the rest again, or closes the connection
 //! where that is not safe (`repeat_unanswered`). The same holds in the same epoch, once the member has applied all that the
 //! leader had proposed when the member came back.
-//!
-//! The *deferred* commands are those that no role has taken yet. A *handshake* creates or resumes a session.
-//!
-//! `server/ARCHITECTURE.md` numbers the invariants. The `mutant!` switches inject bugs for the simulator, and do nothing in a
-//! release.
 
 use zk_jute::txn::LoggedTxn;
 use zk_jute::{Epoch, OpCode, SessionId, Zxid};
@@ -26,8 +21,8 @@ impl Clients {
 
         // Only the leader of the same epoch can still commit a write that this member has forwarded.
         let proposed = if parked.epoch == epoch { proposed } else { None };
-        // `is_settled` allows the member to send writes again in the same epoch. A leader of an earlier release does not say how
-        // much it has proposed, so the first copy of a write might still commit.
+        // The member may send writes again in the same epoch only if the leader has said how much it has
+        // proposed. A Java leader does not, so the first copy of a write might still commit.
         parked.is_settled = proposed.is_some();
 
         // If no request waits for an answer, the member sends none again, and need not wait for the leader's proposals.
@@ -127,8 +122,7 @@ impl Clients {
             self.deferred.push_front(command);
         }
 
-        // A *touch* tells the leader that a session was heard from. The leader may not have got the last ones, and the member
-        // drops those of parked connections.
+        // The leader may not have got the last touches, and the member drops those of parked connections.
         for (conn, &(session, timeout_ms)) in &self.sessions {
             self.deferred.push_front((*conn, ClientCommand::Touch { session, timeout_ms }));
         }

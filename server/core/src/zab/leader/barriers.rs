@@ -2,17 +2,12 @@
 //! (invariant 21).
 //!
 //! Suppose that A is cut off, and B and C have elected another leader. If A answered a `sync` at once, its client would go on to
-//! read stale data. So such an answer waits behind a *barrier*: until all earlier proposals are committed, and until a quorum
-//! has answered something that was sent after the question came. That is a round of PINGs, or a later proposal.
+//! read stale data. So such an answer waits behind a [`Barrier`]: until all earlier proposals are committed,
+//! and until a quorum has answered something that was sent after the question came. That is a round of PINGs,
+//! or a later proposal.
 //!
 //! A third kind of answer tells a learner that a session is resumed. The leader logs that as a transaction, so the answer waits
 //! for its commit, and needs no PINGs.
-//!
-//! In the names of [`DeferredAnswer`], `Here` goes to a client of this member, and `At` to the learner at the other end of a link.
-//! The *primary* is the part of a leader that turns requests into transactions. Only an established leader has one.
-//!
-//! `server/ARCHITECTURE.md` numbers the invariants. The `mutate!` and `mutant!` switches inject bugs for the simulator, and do
-//! nothing in a release.
 
 use zk_jute::quorum::{PacketType, QuorumPacket};
 use zk_jute::{SessionId, Zxid};

@@ -4,9 +4,6 @@
 //! [`Primary`] has made each transaction and appended it to the leader's own log. The leader counts for a quorum like any
 //! follower: only with what is durable. So followers can commit a transaction that the leader's disk does not have yet, and the
 //! leader applies it later (invariant 6).
-//!
-//! `server/ARCHITECTURE.md` numbers the invariants. The `mutate!` and `mutant!` switches inject bugs for the simulator, and do
-//! nothing in a release.
 
 use std::sync::Arc;
 
@@ -28,7 +25,6 @@ impl Leader {
             self.announce_expiry(ctx, txn);
 
             for handler in self.handlers.values_mut() {
-                // The leader *forwards* to a learner from the moment at which it has sent the history and NEWLEADER.
                 if !handler.follower || !handler.is_forwarding() {
                     continue;
                 }
@@ -43,14 +39,14 @@ impl Leader {
         }
     }
 
-    /// If `txn` expires a session, says so on the *heartbeat links*, the learners' second connections for PINGs. Those PINGs
-    /// overtake the proposals, and allow a learner to go on answering its sessions. So it must hear of the expiry there too
+    /// If `txn` expires a session, says so on the heartbeat links. Those PINGs overtake the proposals, and
+    /// allow a learner to go on answering its sessions. So it must hear of the expiry there too
     /// (invariant 22).
     fn announce_expiry(&self, ctx: &mut Ctx<'_>, txn: &LoggedTxn) {
         let Some(session) = expired_by(txn) else { return };
 
-        // A large session ends in several transactions (*chunks*), and only the first is news. That one leaves the session in the
-        // tree with `CLOSING_TIMEOUT` as its timeout.
+        // A large session ends in several chunks, and only the first is news. That one leaves the session in
+        // the tree with `CLOSING_TIMEOUT` as its timeout.
         let is_announced = ctx.member.shared.tree.read().session_timeout(session) == Some(CLOSING_TIMEOUT);
         if is_announced {
             return;

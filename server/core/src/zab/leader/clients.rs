@@ -3,17 +3,11 @@
 //! [`Primary`](crate::zab::primary::Primary) turns writes into transactions, and the leader proposes them. A `sync` and a
 //! resumption need the other members, so the leader handles those itself.
 //!
-//! A *long request* is one that a job prepares on another thread. It gets its zxid when the job ends, so whatever must follow it
-//! first calls [`Leader::submit_long_now`].
+//! A long request gets its zxid when its job ends, so whatever must follow it first calls
+//! [`Leader::submit_long_now`].
 //!
-//! A *resumption* is the handshake of a client that connects again with its session. A *touch* says that a session was heard
-//! from.
-//!
-//! The leader *resigns* while it passes the lead to another member, in a *handover* or after a reconfiguration. It then proposes
-//! no more requests, because its successor has to catch up with its log.
-//!
-//! `server/ARCHITECTURE.md` numbers the invariants. The `mutate!` and `mutant!` switches inject bugs for the simulator, and do
-//! nothing in a release.
+//! While the leader [resigns](Leader::is_resigning), it proposes no more requests, because its successor has
+//! to catch up with its log.
 
 use zk_jute::quorum::PacketType;
 use zk_jute::{OpCode, SessionId, Zxid};
@@ -46,7 +40,7 @@ impl Leader {
             Clients::tell(conn, ClientMessage::Close, ctx.out);
             return Ok(());
         };
-        // A *local session* is known to this member only. Its handshakes, touches and close need no transaction, and end here.
+        // The handshakes, touches and close of a local session need no transaction, and end here.
         let Some(command) = ctx.local_client(conn, command) else { return Ok(()) };
 
         match command {
@@ -54,8 +48,7 @@ impl Leader {
                 self.resume_here(ctx, conn, session, timeout_ms)?
             }
             // A leader that is cut off must not answer a `sync`, or its client would read stale data. So the answer waits until a
-            // quorum has confirmed the leader, and `None` leaves its zxid open until then. `owns` is false for a connection that
-            // the session has left.
+            // quorum has confirmed the leader, and `None` leaves its zxid open until then.
             ClientCommand::Request(sync)
                 if sync.op == OpCode::Sync as i32 && ctx.member.clients.owns(conn, sync.session) =>
             {
@@ -161,13 +154,11 @@ impl Leader {
         Ok(())
     }
 
-    /// Proposes the record of a resumption if members may *park* connections, which keeps them open while the leader changes, and
-    /// returns its zxid.
+    /// Proposes the record of a resumption if members may park connections, and returns its zxid.
     ///
     /// Each member that applies the record closes older connections of the session. So a parked connection repeats no write
     /// after its session has moved (invariant 23).
     fn log_resumption(&mut self, ctx: &mut Ctx<'_>, session: SessionId) -> Result<Option<Zxid>, RoleEnd> {
-        // `hold_connections` is the setting that lets members park connections.
         let is_needed = ctx.member.config.hold_connections;
         mutate!(mutant!("resumptions_not_logged") => is_needed = false);
         if !is_needed {

@@ -1,10 +1,8 @@
-//! The state of a leader's comparison of trees. [`crate::recovery::tree_comparison`] has the rules and the terms, and
+//! The state of a leader's comparison of trees. [`crate::recovery::tree_comparison`] has the rules, and
 //! `confirmation.rs` acts on them.
 //!
-//! A tree can be wrong although each checksum fits, so a new leader compares its tree with those that its learners report. It
-//! *contradicts its log* if it lacks the last digest there. An *independent replica* is a member whose tree is no copy of an
-//! unproven leader's. A tree is *proven* once a quorum of independent replicas or all voters have had it, or a user has *trusted*
-//! it, with `zk-server trust`. It is *disputed* if an independent replica reports another tree.
+//! A tree can be wrong although each checksum fits, so a new leader compares its tree with those that its
+//! learners report.
 
 use zk_jute::Zxid;
 
@@ -40,8 +38,7 @@ impl LeaderComparison {
         let tree = ctx.member.tree_at(end);
         let own = tree.as_ref().and_then(|tree| ctx.member.report_of(tree, end));
 
-        // An *objection* is a last digest in the log that does not fit, or a snapshot that has changed since it was written.
-        // A user's trust overrules both, because it is the way out when the members cannot decide.
+        // A user's trust overrules each objection, because it is the way out when the members cannot decide.
         let contradicted_at = match (own, &tree) {
             (Some(own), Some(tree)) if !own.trusted => {
                 ctx.member.data_state.objection_to(tree).map(|objection| objection.zxid())
@@ -59,8 +56,9 @@ impl LeaderComparison {
         }
     }
 
-    /// True if a quorum has had this leader's tree, or a user has trusted it. A copy of it then counts as an independent replica.
-    /// Trust does not beat a quorum with another tree: the leader still gives way to that.
+    /// True if this leader's tree is *proven*: a quorum of independent replicas or all voters have had it, or
+    /// a user has trusted it. A member that installs it then counts as an independent replica. Trust does not
+    /// beat a quorum with another tree: the leader still gives way to that.
     pub(super) fn is_proven(&self) -> bool {
         self.has_quorum || self.own.is_some_and(|own| own.trusted)
     }

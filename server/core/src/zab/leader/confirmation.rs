@@ -5,16 +5,10 @@
 //! counts, so a learner with a different tree then replaces its data. The leader therefore holds UPTODATE back from such a
 //! learner, in the state [`HandlerState::Dissenting`], until it has evidence that the learner is the wrong one.
 //!
-//! An *independent replica* is a member whose tree is no copy of an unproven leader's. [`crate::recovery::tree_comparison`] has
-//! the rules by which a new leader weighs the trees.
+//! [`crate::recovery::tree_comparison`] has the rules by which a new leader weighs the trees.
 //!
-//! The leader's tree is *proven* if a quorum of independent replicas or all voters have it, or if a user has trusted it. The
-//! verdict `Lead` is evidence against the different trees of the learners that have synchronized by then, even if the leader's is
-//! not proven. `LeadUnproven` lets it lead without such evidence. A tree *contradicts its log* if it lacks the last digest there.
-//! The leader is *established* once a quorum has its history, and its tree counts.
-//!
-//! `server/ARCHITECTURE.md` numbers the invariants. The `mutant!` switches inject bugs for the simulator, and do nothing in a
-//! release.
+//! The verdict `Lead` is evidence against the different trees of the learners that have synchronized by then,
+//! even if the leader's is not proven. `LeadUnproven` lets it lead without such evidence.
 
 use std::collections::BTreeSet;
 

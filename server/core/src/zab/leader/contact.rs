@@ -1,15 +1,13 @@
 //! How a leader that serves finds out that a quorum still follows it.
 //!
-//! The leader sends *rounds* of PINGs. A round that a quorum has answered releases the answers that wait for such a proof
-//! (`barriers.rs`), and renews the *leases*: a member answers a session only for as long as that cannot have expired
-//! (invariant 22). A leader that has lost its quorum ends its role.
+//! The leader sends rounds of PINGs. A round that a quorum has answered releases the answers that wait for
+//! such a proof (`barriers.rs`), and renews the leases: a member answers a session only for as long as that
+//! cannot have expired (invariant 22). A leader that has lost its quorum ends its role.
 //!
 //! The leader is *hurried* while its PINGs allow the followers to replace it after `silence_ms`, well before `syncLimit`.
 //!
 //! There are two clocks. Time limits use `ctx.now.mono`, which stops while the process is paused, so that a pause ends no role.
 //! Leases use `real_now()`, because the other members go on during a pause.
-//!
-//! `server/ARCHITECTURE.md` numbers the invariants.
 
 use zk_jute::quorum::{PacketType, QuorumPacket};
 use zk_jute::{ServerId, Zxid};
@@ -82,8 +80,7 @@ impl Leader {
                 // The quorum followed this leader when the round was sent, so the leases start then.
                 ctx.member.shared.confirm(round.sent_at_real);
             }
-            // A *barrier* is an answer that waits for the proof. A later proposal that a quorum has logged is a proof too, and
-            // `Zxid::ZERO` says that there is none to offer here.
+            // A later proposal that a quorum has logged is a proof too, and there is none to offer here.
             self.release_barriers(ctx, Zxid::ZERO);
 
             // The answers that wait share the next round, which begins only when the open ones are confirmed.
@@ -170,7 +167,6 @@ impl Leader {
 
     /// True if the followers may replace this leader after a short silence, and need not wait for `syncLimit`.
     fn may_hurry(&self, ctx: &Ctx<'_>) -> bool {
-        // `seen` is a configuration that is proposed and not committed.
         let is_reconfiguring = ctx.member.members().seen.is_some();
         if is_reconfiguring {
             return false;

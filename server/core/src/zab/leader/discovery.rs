@@ -13,9 +13,6 @@
 //! had accepted the epoch before; `Epoch`, if the learner grants the epoch to no other leader; `EpochAndEmptyHistory`, if it also
 //! reports an empty history; and `EpochAndHistory`, if it grants the epoch, has a history, and the leader has all that it has
 //! acknowledged.
-//!
-//! `server/ARCHITECTURE.md` numbers the invariants. The `mutant!` switches inject bugs for the simulator, and do nothing in a
-//! release.
 
 use bytes::Bytes;
 use zk_jute::ServerId;

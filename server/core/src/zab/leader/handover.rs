@@ -26,14 +26,11 @@
 //! An operator or a person can also ask for it with `zk-server resign`, and may name the successor. And a follower asks to lead
 //! if it gets `rqld`, a four-letter word of ClickHouse Keeper.
 //!
-//! # Terms
+//! # Followers that do not keep up
 //! - A follower is *behind* if a proposal has waited for its ACK for more than half a tick. The leader refuses a `resign` that
 //!   names such a follower, and an `rqld` that comes from one.
-//! - It is *late* if that wait has reached `silence_ms`, the time after which a silent member counts as failed. That is usually
-//!   an eighth of `syncLimit`.
+//! - It is *late* if that wait has reached `silence_ms`. That is usually an eighth of `syncLimit`.
 //! - It is *slow* if its PING says that its disk lags behind those of a quorum.
-//!
-//! The zxid 1/5 is transaction 5 of epoch 1.
 
 use std::cmp::Reverse;
 use std::sync::Arc;
@@ -114,7 +111,7 @@ impl Leader {
             return Ok(());
         }
 
-        // `seen` is a configuration that is proposed and not yet in force. Its new voters may still need this leader's data.
+        // The new voters of a proposed configuration may still need this leader's data.
         let is_reconfiguring = ctx.member.members().seen.is_some();
         if is_reconfiguring {
             return Ok(());
@@ -141,7 +138,6 @@ impl Leader {
 
         // Step 2. The clients of this member get their answers first. Those need this member's disk, so the leader does not
         // wait for them if a slow disk is the reason for the handover.
-        // `backlog` counts the transactions that are appended and not applied. A committed one counts until the own disk has it.
         let journal = &ctx.member.journal;
         let awaits_commits = journal.next_uncommitted().is_some();
         let awaits_own_disk = journal.backlog() > 0 && !ctx.member.disk_lag.is_slow();

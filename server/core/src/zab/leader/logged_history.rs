@@ -1,12 +1,12 @@
 //! Sends a DIFF of transactions that have left the leader's memory, and that only its logs have.
 //!
-//! The *journal*, which is the log in memory, keeps a *window* of recent transactions, which begins after its `history_base`. The
-//! leader asks the disk for what lies between the learner's log and that base. If the logs cannot give it, the learner gets a
-//! snapshot, or is dropped if its DIFF has begun.
+//! The journal's window begins after its `history_base`. The leader asks the disk for what lies between the
+//! learner's log and that base. If the logs cannot give it, the learner gets a snapshot, or is dropped if its
+//! DIFF has begun.
 //!
-//! An *established* leader, with which a quorum has synchronized, sends a *long DIFF* in parts, if the learner can take that. It
-//! reads each part from where the last one ended, until a part reaches the window. The writes go on meanwhile, and may outrun the
-//! parts.
+//! An established leader sends a [long DIFF](crate::zab::learner_handler::LongDiff) in parts, if the learner
+//! can take that. It reads each part from where the last one ended, until a part reaches the window. The
+//! writes go on meanwhile, and may outrun the parts.
 
 use zk_jute::txn::LoggedTxn;
 

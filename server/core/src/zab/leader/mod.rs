@@ -1,5 +1,5 @@
 //! The leader's role (upstream `Leader`). It guarantees that each commit is in the logs of a quorum, and that all learners get
-//! the same transactions in the same order. A *learner* is a follower or an observer.
+//! the same transactions in the same order.
 //!
 //! This file has the state, the timers and the set of learners. The other files of this folder hold parts of [`Leader`]. Read
 //! the first three in this order:
@@ -7,7 +7,7 @@
 //! | file | job |
 //! |---|---|
 //! | `discovery` | agrees on a new epoch with a quorum |
-//! | `synchronization` | brings learners to the leader's history; a quorum of them *establishes* the leader |
+//! | `synchronization` | brings learners to the leader's history; a quorum of them establishes the leader |
 //! | `broadcast` | proposes and commits |
 //! | `requests`, `clients` | take in the packets of learners, and the commands of this member's clients |
 //! | `logged_history`, `tentative`, `transfers` | special cases of the synchronization |
@@ -19,12 +19,6 @@
 //!
 //! A method that returns a [`RoleEnd`] ends the role, and the member goes back to the election. Only [`crate::peer`] imports
 //! this module.
-//!
-//! A *long DIFF* is sent in parts from the logs. A *tentative* tree has transactions that are not known to be committed.
-//! The *journal* is the log in memory, and its *window* has the recent transactions from which a DIFF is sent. A *round* is one
-//! PING to each serving learner. A learner's *heartbeat link* is a second connection, on which PINGs do not wait behind data.
-//!
-//! The `mutant!` switches inject bugs for the simulator, and do nothing in a release.
 
 mod barriers;
 mod broadcast;
@@ -80,7 +74,7 @@ pub(crate) enum LeaderPhase {
     Synchronization,
     /// The configuration that is committed with the history is being written.
     Activating,
-    /// The leader is established, and serves.
+    /// The leader is *established*: a quorum has its history, and its tree counts. It serves.
     Broadcast,
 }
 
@@ -302,15 +296,13 @@ impl Leader {
 
     /// When the server next has a request of its own to submit, or must ask the learners before a session expires.
     fn next_own_request(&self) -> Option<Instant> {
-        // A leader *resigns* during a handover, and after a reconfiguration that names another leader. It submits nothing then,
-        // so requests that are due need no tick.
+        // A leader that resigns submits nothing, so requests that are due need no tick.
         if self.is_resigning() {
             return None;
         }
         let primary = self.primary.as_ref()?;
 
-        // While the round of PINGs for an expiry is under way, a tick could do nothing for it. `heard_until` is when the last
-        // round was sent that a quorum has answered.
+        // While the round of PINGs for an expiry is under way, a tick could do nothing for it.
         let expiry = primary
             .next_expiry()
             .filter(|at| *at <= self.rounds.heard_until() || self.rounds.none_sent_since(*at));

@@ -1,17 +1,16 @@
 //! Reconfiguration, at the leader (upstream `Leader.tryToCommit`, `getDesignatedLeader`, `startZkServer`).
 //!
 //! 1. The leader checks the request against the members that it can depend on, and proposes it. From then on the new
-//!    configuration is *seen*, and each quorum is one of the old and of the new members (invariant 14).
+//!    configuration is seen, and each quorum is one of the old and of the new members (invariant 14).
 //! 2. When such a quorum has logged the proposal, the leader writes the file of the configuration. Meanwhile it commits nothing
 //!    and synchronizes no learner.
-//! 3. When the file is durable, the configuration is *in force* (invariant 15). The leader announces the commit.
+//! 3. When the file is durable, the configuration is in force (invariant 15). The leader announces the
+//!    commit.
 //! 4. A leader that is no voter of the configuration, or that has other ports in it, commits nothing more. Its announcement names
 //!    the follower that leads next. Only if no connected voter can take over does it name itself, and go on committing what a
 //!    quorum logs.
 //!
 //! A new leader that finds a seen configuration takes steps 2 and 3 before it serves.
-//!
-//! `server/ARCHITECTURE.md` numbers the invariants.
 
 use std::sync::Arc;
 
@@ -112,8 +111,8 @@ impl Leader {
         // If it finds no voter to name, it names itself. The followers leave a leader that is no voter.
         let leader = if leads_on { my_id } else { self.next_leader(zxid, members).unwrap_or(my_id) };
 
-        // These are the steps of each commit, with another packet. A *barrier* holds back an answer, such as that to a `sync`.
-        // Those that were waiting for earlier writes go out before this commit, and those that wait for this one go out after it.
+        // These are the steps of each commit, with another packet. Barriers that were waiting for earlier
+        // writes go out before this commit, and those that wait for this one go out after it.
         self.release_barriers(ctx, zxid);
         ctx.member.journal.commit_to(zxid);
         for handler in self.handlers.values_mut().filter(|handler| handler.is_forwarding()) {

@@ -12,7 +12,7 @@ use crate::time::Instant;
 use crate::zab::member::{Ctx, RoleEnd, RoleResult};
 
 /// The steps of a reconfiguration after a quorum has logged it. The leader announces the commit only when the file with the new
-/// configuration is durable, and the configuration is *in force* from then on.
+/// configuration is durable, and the configuration is in force from then on.
 #[derive(Debug)]
 pub(super) enum ReconfigStage {
     /// No reconfiguration is in one of the other stages.
@@ -32,8 +32,8 @@ pub(crate) struct ReconfigState {
     ports: Vec<u16>,
     /// Since when the connected members are a quorum of the old configuration but not of the new one.
     lacks_quorum_since: Option<Instant>,
-    /// Members that asked whether the ensemble works without them, and when. They may begin a *resync* next, which moves their
-    /// data away to replace it by the leader's. Bound: one entry for each sender, until the leadership ends.
+    /// Members that asked whether the ensemble works without them, and when. They may begin a resync next.
+    /// Bound: one entry for each sender, until the leadership ends.
     resync_polls: BTreeMap<ServerId, Instant>,
 }
 

@@ -4,9 +4,6 @@
 //! REVALIDATE and REQUEST in any order. A packet that is wrong in its state closes the link of that learner only, so that one
 //! faulty member cannot end the leader of a working quorum. A valid packet can end the role, as that of a voter with a newer
 //! accepted epoch does (`check_late_learner`).
-//!
-//! `server/ARCHITECTURE.md` numbers the invariants. The `mutate!` and `mutant!` switches inject bugs for the simulator, and do
-//! nothing in a release.
 
 use zk_jute::quorum::{PacketType, QuorumPacket};
 use zk_jute::{Epoch, OpCode, ServerId, SessionId, Zxid};
@@ -185,7 +182,6 @@ impl Leader {
     ) -> PacketResult {
         // The history of this voter is newer than that of a quorum, so a quorum has lost its data. In another election the
         // voter would win, and the writes that were acknowledged since then would be lost. So the leader stays.
-        // `history_epochs` has the epoch in which each voter's history ends, from its notifications in the election.
         let has_newer_history =
             self.history_epochs.get(&sid).is_some_and(|epoch| *epoch > i64::from(self.epoch.get()));
         if has_newer_history {
@@ -214,7 +210,6 @@ impl Leader {
         // learner is refused. If the others are a quorum, it can connect later, and its log is truncated to this leader's
         // history.
         let is_agreeing = matches!(self.phase, LeaderPhase::Agreeing | LeaderPhase::AcceptingEpoch);
-        // `initial_end` is where the leader's log ended when it was elected.
         let own_position = (i64::from(ctx.member.epochs().current.get()), self.initial_end);
         let is_ahead = epoch != ACCEPTED_BEFORE && (i64::from(epoch), last_logged) > own_position;
         if is_agreeing && is_ahead {
@@ -282,7 +277,7 @@ impl Leader {
         }
 
         // With this learner, a quorum may have the leader's tree. `admit` sends UPTODATE, and the PING brings the learner's first
-        // *lease*, the time during which it may answer its sessions.
+        // lease.
         self.update_proof(ctx);
         self.admit(ctx, link);
         self.ping(ctx);

@@ -4,8 +4,9 @@
 //! confirmed round proves that this member still led when it sent the round.
 //!
 //! A deposed leader does not know the writes of its successor. So the answer to a `sync`, and the answer that a session has
-//! expired, wait for that proof. The learners' answers also *report* the sessions that they have heard from, and the leader
-//! expires a session only after a round that it sent at or after the session's deadline is confirmed.
+//! expired, wait for that proof. The learners' answers also report the sessions that they have heard from,
+//! and the leader expires a session only after a round that it sent at or after the session's deadline is
+//! confirmed.
 
 use std::collections::VecDeque;
 
@@ -40,8 +41,7 @@ pub(super) struct PingRounds {
 pub(super) struct OpenRound {
     /// By the clock of the core, which stops while the process does not run.
     pub(super) sent_at: Instant,
-    /// By the caller's clock. The *lease*, during which this member may answer a session, counts from it, because other members
-    /// go on meanwhile.
+    /// By the caller's clock. The leases count from it, because other members go on meanwhile.
     pub(super) sent_at_real: Instant,
 }
 

@@ -1,7 +1,7 @@
 //! Ends the role of an elected leader that can no longer gather a quorum of followers.
 //!
-//! A leader takes no part in elections, even before it is *established*, which it is once a quorum has synchronized with it.
-//! Suppose that C is down, B is elected, and the link from A to B breaks. A begins a new election, and needs B's vote. If B
+//! A leader takes no part in elections, even before it is established. Suppose that C is down, B is elected,
+//! and the link from A to B breaks. A begins a new election, and needs B's vote. If B
 //! waited for its timeout, the ensemble would serve no client for `syncLimit`. So B returns to the election as soon as it sees
 //! A's new vote.
 //!
@@ -9,8 +9,6 @@
 //! back only in an election. So a leader also gives up if its connected voters have not been enough for a time that is about a
 //! tick at first ([`Leader::connect_deadline`]). `initLimit` is the time for a transfer, and may be hours, so it limits only the
 //! wait for voters that are at work.
-//!
-//! The `mutate!` and `mutant!` switches inject bugs for the simulator, and do nothing in a release.
 
 use std::collections::BTreeSet;
 
@@ -138,8 +136,8 @@ impl Leader {
     /// What has become of the voters, if too few of them are left.
     fn loss_of_quorum(&self, ctx: &Ctx<'_>) -> Option<&'static str> {
         let quorum = ctx.member.quorum();
-        // `introduced` are the learners that have said who they are. A voter is unreachable if the adapter, which does the
-        // I/O, has reported that it has gone, and no vote has come from it since.
+        // A voter is unreachable if the adapter has reported that it has gone, and no vote has come from it
+        // since.
         let connected: BTreeSet<ServerId> = self.introduced().map(|handler| handler.sid).collect();
         let reachable = &quorum.voters() - &ctx.member.unreachable;
         if !quorum.is_quorum(&connected | &reachable) {

@@ -1,4 +1,5 @@
-//! Synchronization: the leader brings each learner to its history, and becomes *established* when a quorum has it.
+//! Synchronization: the leader brings each learner to its history, and becomes established when a quorum has
+//! it.
 //!
 //! A learner gets DIFF, TRUNC or SNAP, the transactions that it lacks, and NEWLEADER. It acknowledges NEWLEADER when all that is
 //! durable. The acknowledgements of a quorum commit the leader's whole log, and the learners then get UPTODATE. A learner that
@@ -11,11 +12,6 @@
 //! many members have built each tree themselves, and whether the tree has the last digest in its member's log. If A leads with a
 //! wrong ACL, and B and C agree on another one, A ends its role. If only B has reported so far, A waits for C. A learner whose
 //! tree loses the comparison replaces its data. `confirmation.rs` carries this out.
-//!
-//! The *journal* is the log in memory, and its *window* has the last applied transactions.
-//!
-//! `server/ARCHITECTURE.md` numbers the invariants. The `mutate!` and `mutant!` switches inject bugs for the simulator, and do
-//! nothing in a release.
 
 use zk_jute::Zxid;
 use zk_jute::quorum::{PacketType, QuorumPacket};
@@ -105,8 +101,7 @@ impl Leader {
         let packet = with_data(PacketType::NewLeader, self.new_leader_zxid(), self.configuration(ctx));
         let packet = TreeReport::add_some(packet, self.tree_report(ctx, end));
 
-        // `has_quorum`: a quorum of members has built this tree themselves, or all voters have it. The tree is *proven* by that,
-        // or by a user who has declared it right. A learner that installs a snapshot without PROVEN records that its tree is only
+        // A learner that installs a snapshot without PROVEN records that its tree is only
         // a copy, so that it adds no evidence to a later comparison.
         let packet = PROVEN.add_if(packet, self.comparison.is_proven());
         // OUTVOTED is about the learner: if its tree differs, a quorum is against it, and it keeps its old files only for a while.
@@ -199,7 +194,6 @@ impl Leader {
         // The learner repeats the unanswered writes of its earlier link only when it has applied this much, so none happens
         // twice.
         let up_to_date = PROPOSED.add(up_to_date, ctx.member.journal.appended());
-        // The *heartbeat link* is a second connection, whose PINGs wait behind no data.
         handler.send(handler.invite_heartbeat_link(up_to_date), ctx.out);
 
         mutate!(mutant!("outvoted_member_serves") => differs = false);

@@ -1,15 +1,12 @@
 //! Decides which learners may get a snapshot of a tree that is not known to be committed (invariant 20).
 //!
-//! A start applies the log even if it does not know what is committed. Such a tree is *tentative*. A learner cannot cut a
-//! transaction out of a snapshot, so it may install that tree only if the transactions in it are committed, or become so by that
-//! step.
+//! A start applies the log even if it does not know what is committed, so the tree may be tentative. A
+//! learner cannot cut a transaction out of a snapshot, so it may install that tree only if the transactions
+//! in it are committed, or become so by that step.
 //!
 //! A learner writes the snapshot, the transactions after it and the epoch in one step. If that learner completes the quorum of
 //! NEWLEADER, the same step commits the history. So that learner gets the snapshot, and the others wait. Of three voters, each
 //! learner completes the quorum. Of five, none does until another one has taken a DIFF.
-//!
-//! `server/ARCHITECTURE.md` numbers the invariants. The `mutate!` and `mutant!` switches inject bugs for the simulator, and do
-//! nothing in a release.
 
 use zk_jute::txn::LoggedTxn;
 

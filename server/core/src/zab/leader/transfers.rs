@@ -3,8 +3,6 @@
 //! A learner that has acknowledged NEWLEADER gets UPTODATE only when a quorum has done so. It leaves after `initLimit`
 //! without a packet, and a Java learner after `syncLimit`. So the leader sends it PINGs for as long as the leader waits
 //! itself. Between NEWLEADER and UPTODATE, each learner ignores a PING and begins its time limit again.
-//!
-//! The `mutant!` switches inject bugs for the simulator, and do nothing in a release.
 
 use zk_jute::quorum::PacketType;
 

@@ -1,11 +1,9 @@
 //! Applies what the leader has committed, and keeps the transactions that wait for that within this member's memory.
 //!
-//! A Java leader or an earlier release does not know that memory, and a *long DIFF*, which a leader sends in parts from its logs,
-//! can exceed it. The learner can pause its link until its disk has caught up (`awaits_memory`), but not until the commits come,
+//! A Java leader does not know that memory, and a long DIFF can exceed it. The learner can pause its link
+//! until its disk has caught up (`awaits_memory`), but not until the commits come,
 //! because those are behind the proposals. So it *evicts* logged transactions from memory, and reads them back from its log when
 //! they are committed.
-//!
-//! The `mutate!` and `mutant!` switches inject bugs for the simulator, and do nothing in a release.
 
 use std::sync::Arc;
 
@@ -40,12 +38,12 @@ impl Learner {
         }
 
         self.inform_observers(ctx, &applied);
-        // After a *resync*, which replaces its data with the leader's, the member serves only when a digest has fit the new tree.
+        // After a resync, the member serves only when a digest has fit the new tree.
         // One of these transactions may have decided that.
         self.conclude_resync(ctx);
         self.read_back(ctx);
 
-        // After UPTODATE, the member *joins*, which lets it serve, when it has applied all that is committed, evicted
+        // After UPTODATE, the member begins to serve when it has applied all that is committed, evicted
         // transactions included.
         let Some(joins_at) = self.joins_at else { return };
         let journal = &ctx.member.journal;
@@ -59,7 +57,6 @@ impl Learner {
     }
 
     fn inform_observers(&mut self, ctx: &mut Ctx<'_>, applied: &[Arc<LoggedTxn>]) {
-        // `master` is set if this follower is an observer master, which serves observers in the leader's place.
         let Some(master) = &mut self.master else { return };
         for txn in applied {
             let zxid = txn.header.zxid;
@@ -75,7 +72,7 @@ impl Learner {
     }
 
     /// True if the leader sends no more than this member has memory for. The flag with which a leader offers to compare trees
-    /// serves as the sign of a release that knows that memory.
+    /// serves as the sign of a leader that knows that memory, which a Java server does not.
     const fn leader_respects_memory(&self) -> bool {
         self.comparison.leader_compares() && !self.gets_long_diff
     }
@@ -88,16 +85,15 @@ impl Learner {
         }
 
         // Appends that wait for disk space go on only after more packets, so the learner must not pause for them.
-        // Otherwise the learner pauses while too many transactions wait for its disk. `held_bytes` counts those that wait for
-        // space.
+        // Otherwise the learner pauses while too many transactions wait for its disk.
         !self.leader_respects_memory() && !member.has_headroom_for_appends() && member.io.held_bytes() == 0
     }
 
     /// Evicts the transaction `zxid`, which has just become durable, if the unapplied ones take too much memory.
     pub(super) fn evict_if_full(&self, ctx: &mut Ctx<'_>, zxid: Zxid) {
         let journal = &ctx.member.journal;
-        // The *weight* estimates the memory of parsed transactions. The unapplied ones include those that wait for the disk,
-        // which alone may weigh `unlogged_max`.
+        // The unapplied transactions include those that wait for the disk, which alone may weigh
+        // `unlogged_max`.
         let is_full = journal.unapplied_weight() > 2 * ctx.member.memory.unlogged_max()
             || journal.unapplied_bytes() > ctx.member.config.intake.unapplied_bytes;
         if !is_full || self.leader_respects_memory() {
@@ -120,8 +116,8 @@ impl Learner {
         let Some(gap) = ctx.member.journal.lacks() else { return };
 
         self.is_reading_back = true;
-        // This borrows the read with which a member *offers* a part of its log to repair another's. The result returns as an
-        // event of the leader's link, and goes to `restore_evicted`.
+        // This borrows the read with which a member offers a part of its log to repair another's. The result
+        // returns as an event of the leader's link, and goes to `restore_evicted`.
         ctx.out.emit(Effect::ReadOffer { link: self.link, gap, most: ctx.member.config.memory.received });
     }
 

@@ -1,13 +1,8 @@
 //! A learner's side of the comparison of trees (invariant 13). `recovery/tree_comparison.rs` has the leader's rules.
 //!
-//! A tree can be wrong although each checksum fits. Two things can show that:
-//!
-//! - The *digest* is ZooKeeper's hash of the whole tree, which a leader logs with each transaction. A tree *fits its log* if it
-//!   has the last digest in that log.
-//! - The *fingerprint* of a tree is its digest together with a second sum over what the digest leaves out: ACLs, session ids,
-//!   the limits of quotas and the records of chroots. Members send each other their fingerprints.
-//!
-//! Only an *independent replica* counts as evidence for a tree. That is a member whose tree is no copy of the leader's.
+//! A tree can be wrong although each checksum fits. Two things can show that: the digest that a leader logs
+//! with each transaction, and the [fingerprints](zk_jute::epochs::Fingerprint) that members send each other.
+//! Only an independent replica counts as evidence for a tree.
 //!
 //! After DIFF or TRUNC, the learner applies each transaction to a clone of its tree, the *trial tree*, before it logs it. So it
 //! notices a transaction that would make a right tree wrong, and it knows its own fingerprint at NEWLEADER. It sends that
@@ -17,23 +12,18 @@
 //! trial after SNAP, if the learner cannot build its tree at the end of its log, or if the two compare no trees and the leader
 //! says that its digests are suspect or wrong. In all these cases the learner reports no fingerprint.
 //!
-//! A member has an *objection* to its tree if its own files contradict that tree: the tree does not fit its log, or the
-//! snapshot that it was loaded from no longer has the fingerprint with which it was written.
+//! A member is suspected of divergence once it has found an
+//! [objection](crate::recovery::data_state::DataState::objection_to), or has seen another fingerprint than
+//! its own at the same zxid. It then serves no client and writes no snapshot, and a role that was serving
+//! ends. It still votes and synchronizes, because that is how trees get compared. It may even lead, but with
+//! an objection it lets the others stand for election first. The suspicion ends when a comparison lets the
+//! member serve, or when the member gives up that tree.
 //!
-//! A member is under *suspicion* once it has found an objection, or has seen another fingerprint than its own at the same zxid.
-//! It then serves no client and writes no snapshot, and a role that was serving ends. It still votes and synchronizes, because
-//! that is how trees get compared. It may even lead, but with an objection it lets the others stand for election first. The
-//! suspicion ends when a comparison lets the member serve, or when the member gives up that tree.
-//!
-//! A person *trusts* a member with an admin action, which declares that its tree counts. A leader's tree is *proven* if a quorum
-//! of independent replicas or all voters have it, or if a person has trusted it. A member that is *marked as diverged* takes part
-//! in nothing until a *resync*, which moves its files into a *quarantine* and takes a leader's snapshot. After that snapshot, the
-//! member serves no client until its tree has fit the digest of a later transaction, or the leader turns out to send no
-//! comparable digest. `is_proving_resync()` is true for that time. A mismatch then makes the resync fail, so the checks of
-//! `require_fit` and `pinged`, which would begin a suspicion instead, are off.
-//!
-//! The zxid 1/4 is transaction 4 of epoch 1. `server/ARCHITECTURE.md` numbers the invariants. The `mutate!` and `mutant!`
-//! switches inject bugs for the simulator, and do nothing in a release.
+//! A member that is marked as diverged takes part in nothing until a resync. After the snapshot of that
+//! resync, the member serves no client until its tree has fit the digest of a later transaction, or the
+//! leader turns out to send no comparable digest. `is_proving_resync()` is true for that time. A mismatch
+//! then makes the resync fail, so the checks of `require_fit` and `pinged`, which would begin a suspicion
+//! instead, are off.
 
 use zk_jute::Zxid;
 use zk_jute::quorum::QuorumPacket;
@@ -56,7 +46,7 @@ use crate::zab::own_history::all_of;
 /// The comparison with one leader.
 #[derive(Debug, Default)]
 pub(super) struct LearnerComparison {
-    /// Both sides compare trees. False if the leader is a Java server or an earlier release, or if either side has
+    /// Both sides compare trees. False if the leader is a Java server, or if either side has
     /// `digest.enabled=false`. An observer master is a leader here.
     leader_compares: bool,
     /// This member's tree contradicts its own files, and it gets the snapshot of a leader whose digests all fit.
@@ -267,7 +257,6 @@ impl LearnerComparison {
         }
 
         let why = format!("the leader has another tree at {}", own.zxid);
-        // `fits_log` is false with either kind of objection.
         let has_own_history = own.fits_log && own.fingerprint.digest != leaders.fingerprint.digest;
         let is_outvoted = OUTVOTED.is_set(up_to_date);
         let waits_for_resync = ctx.member.config.on_unusable == OnUnusable::Wait && !leaders.trusted;

@@ -1,15 +1,11 @@
 //! A learner's side of the heartbeat: it reports its sessions, gets its leases, and notices a silent leader.
 //!
-//! A *report* is a PING of the learner, with the sessions that it has heard from. A leader of this release *confirms* the
-//! time of a report in a later PING. That starts a *lease*, during which the learner may answer for those sessions because
-//! they cannot have expired (invariant 22). A Java leader confirms nothing, so any sign of life from it must do.
-//!
-//! The *heartbeat link* is a second connection to the leader. It carries only PINGs, which so wait behind no data.
+//! A *report* is a PING of the learner, with the sessions that it has heard from. Unless it is a Java server,
+//! the leader *confirms* the time of a report in a later PING. That starts the leases of those sessions
+//! (invariant 22). A Java leader confirms nothing, so any sign of life from it must do.
 //!
 //! There are two clocks. Time limits use `ctx.now.mono`, which stops while the process is paused, so that a pause ends no role.
 //! Leases use `real_now()`, because the other members go on during a pause.
-//!
-//! `server/ARCHITECTURE.md` numbers the invariants.
 
 use zk_jute::SessionId;
 use zk_jute::quorum::{PacketType, QuorumPacket};
@@ -129,7 +125,6 @@ impl Learner {
         ping = ctx.member.memory.reporting(ping);
         ping = FITS_UNTIL.add_some(ping, self.comparison.fits_until(ctx));
         if let Some(heartbeat) = self.contact.heartbeat {
-            // `sheds_clients` tells the leader that this member's disk is slow.
             ping = heartbeat.answer(ping, ctx.member.clock.real_now(), self.sheds_clients);
         }
 

@@ -2,10 +2,8 @@
 //!
 //! The buffers of TCP and of the network can hold seconds of data, and a PING on the link for data waits behind them. So the
 //! learner opens a second link after UPTODATE. On that link, the learner reports its sessions, and gets early news of expiries
-//! and its *leases*, during which it may answer those sessions. A failure of that link never ends the role: only the link for
+//! and its leases. A failure of that link never ends the role: only the link for
 //! data shows that the leader is silent.
-//!
-//! `server/ARCHITECTURE.md` numbers the invariants.
 
 use std::collections::BTreeMap;
 
@@ -142,7 +140,7 @@ impl HeartbeatConnection {
                 let has_expiries =
                     LEASE_AFTER.read(&ping).is_some_and(|zxid| zxid <= ctx.member.journal.appended());
                 if has_expiries && let Some(confirmed) = heartbeat.confirmed {
-                    // `confirmed` is the start of the leases by this member's clock, and must not lie in the future.
+                    // The start of the leases must not lie in the future.
                     ctx.member.shared.confirm(confirmed.min(now));
                 }
 

@@ -14,16 +14,10 @@
 //! | ACK of NEWLEADER | the leader's history, and then the current epoch |
 //! | ACK of a proposal | that transaction |
 //!
-//! A *recovering voter* has lost its data or *quarantined* it, which moves the files away to make room for a leader's snapshot,
-//! and knows up to which position (epoch and zxid) it may have acknowledged. That is its *required position*. It counts in full
-//! only for a leader that *covers* it: the leader's position is at least as high, or has the same zxid (invariant 26).
+//! A recovering voter counts in full only for a leader that [covers](zk_jute::damage::covers) its required
+//! position (invariant 26).
 //!
-//! The *heartbeat link* is a second connection to the leader, which carries only PINGs. They grant *leases*, during which the
-//! learner may answer its sessions. *Parked* client connections have stayed open since the last leader. After UPTODATE, a learner
-//! *joins* when it has applied the history.
-//!
-//! `server/ARCHITECTURE.md` numbers the invariants. The `mutant!` switches inject bugs for the simulator, and do nothing in a
-//! release.
+//! After UPTODATE, a learner *joins* when it has applied the history.
 
 mod apply;
 mod comparison;
@@ -126,7 +120,7 @@ enum SyncOrigin {
 /// What a learner knows of the heartbeat.
 #[derive(Debug, Default)]
 struct LeaderContact {
-    /// The last PING, if the leader is of this release.
+    /// The last PING, unless the leader is a Java server.
     heartbeat: Option<Heartbeat>,
     /// The leader grants no leases, as far as UPTODATE or its last PING shows.
     lacks_leases: bool,

@@ -1,9 +1,10 @@
 //! Reconfiguration, at a learner (upstream `Follower.processPacket`, `Observer.processPacket`, case
 //! `COMMITANDACTIVATE`, and `QuorumPeer.updateLearnerType`, `updateVote`).
 //!
-//! The transaction is applied first. Its configuration comes *into force* when the file with it is durable. Only then does a
-//! learner change its role or its leader if the configuration says so, without an election. The exception is `sync_activation`: a
-//! learner that hears of another leader before UPTODATE starts the write, and leaves at once.
+//! The transaction is applied first. Its configuration comes into force when the file with it is durable.
+//! Only then does a learner change its role or its leader if the configuration says so, without an election.
+//! The exception is `sync_activation`: a learner that hears of another leader before UPTODATE starts the
+//! write, and leaves at once.
 //!
 //! A configuration's version is the zxid of its transaction. During the synchronization, `sync_committed` is the end of what is
 //! known to be committed, and `agreed` is the newest committed configuration, which UPTODATE will put in force.

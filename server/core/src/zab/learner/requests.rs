@@ -3,11 +3,6 @@
 //!
 //! The learner forwards writes, syncs and handshakes to its leader. [`Clients`] remembers who waits, and answers a write when
 //! its transaction is applied here. The leader's SYNC names no request, so the learner matches syncs by their order.
-//!
-//! A *touch* records that a session was heard from, for the learner's next report to the leader. `self.master` is set if this
-//! learner serves observers (upstream `ObserverMaster`).
-//!
-//! The `mutate!` and `mutant!` switches inject bugs for the simulator, and do nothing in a release.
 
 use std::sync::Arc;
 
@@ -97,7 +92,7 @@ impl Learner {
             return ctx.member.clients.moved_away(request.session, ctx.out);
         }
 
-        // A local session needs an *upgrade* to a session of the ensemble before it can own an ephemeral node.
+        // A local session needs an upgrade to a session of the ensemble before it can own an ephemeral node.
         let upgrade = ctx.upgrade_for(&request);
         let ClientRequest { session, xid, op, .. } = request;
         let body = request.body.clone();
@@ -171,7 +166,8 @@ impl Learner {
 
     /// Handles an event of a link from an observer.
     pub(super) fn observer_link(&mut self, ctx: &mut Ctx<'_>, link: LinkId, event: LinkEvent) -> RoleResult {
-        // A follower *sheds* its clients and observers while its disk is slow, so that they go to another member.
+        // A follower sheds its clients and observers while its disk is slow, so that they go to another
+        // member.
         let master = if self.sheds_clients { None } else { self.master.as_mut() };
         let Some(master) = master else {
             if !matches!(event, LinkEvent::Closed { .. }) {

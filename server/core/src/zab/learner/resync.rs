@@ -1,12 +1,11 @@
-//! Proves the data that a member got from a leader in a *resync*, which has moved its own files away.
+//! Proves the data that a member got from a leader in a [resync](crate::recovery::resync).
 //!
 //! Until the leader's snapshot is durable, that member has no history and no vote of its own, like one that lost its disk
 //! (invariant 9). Then it takes part again, but serves no clients until its tree has the digest that the leader sent with a
-//! transaction after the snapshot. That transaction is the creation of a *probe* session, which the member asks for itself, so
-//! that the resync also ends in an ensemble without writes. If the leader sends no comparable digest, the member accepts the
-//! data. A member that becomes leader meanwhile counts as proven, because the others compare themselves with it.
-//!
-//! `server/ARCHITECTURE.md` numbers the invariants.
+//! transaction after the snapshot. That transaction is the creation of a probe session, which the member asks
+//! for itself, so that the resync also ends in an ensemble without writes. If the leader sends no comparable
+//! digest, the member accepts the data. A member that becomes leader meanwhile counts as proven, because the
+//! others compare themselves with it.
 
 use std::sync::Arc;
 

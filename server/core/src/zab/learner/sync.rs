@@ -13,23 +13,8 @@
 //! committed transactions.
 //!
 //! Before a truncation or a snapshot removes something that the leader lacks, the learner retains a copy of it.
-//! [`crate::zab::own_history`] decides what that copy has.
-//!
-//! # Terms
-//! - A leader is *established* once a quorum has its history. Its *table of epochs* has the last zxid of each epoch.
-//! - In a *resync*, a member has moved its files into a *quarantine* before it asks for the snapshot. A later resync may delete a
-//!   quarantine, but not a *kept* directory. The *store* is the code that handles these files.
-//! - A tree is *tentative* if it has transactions that are not known to be committed. Its *outline* is the small part of it that
-//!   a comparison needs.
-//! - An *independent replica* is a member whose tree is no copy of the leader's. A member has *refuted* the leader's history if
-//!   an earlier attempt has proven that the two differ.
-//! - In the *comparison*, learner and leader check that the same transactions have given them the same tree. If they differ,
-//!   UPTODATE is the *verdict* that the leader's tree counts, and the learner ends its role to get that tree.
-//! - The *journal* is the log in memory. It is `appended` up to what was handed to the disk, and `durable` up to the last fsync.
-//!   The *disk stream* carries out the operations in the order of their submission.
-//!
-//! `server/ARCHITECTURE.md` numbers the invariants. The `mutate!` and `mutant!` switches inject bugs for the simulator, and do
-//! nothing in a release.
+//! [`crate::zab::own_history`] decides what that copy has. A later resync may delete a quarantine, but not a
+//! `kept-*` directory.
 
 use std::sync::Arc;
 
@@ -354,7 +339,7 @@ impl Learner {
             PacketType::NewLeader if self.stage == LearnerStage::Syncing => self.new_leader(ctx, &packet),
             PacketType::UpToDate if self.stage == LearnerStage::AwaitingUpToDate => {
                 self.comparison.accept_verdict(ctx, &packet)?;
-                // The leader may invite a second link that carries only PINGs. `PROPOSED` is the zxid after which it proposes no
+                // The leader may invite a heartbeat link. `PROPOSED` is the zxid after which it proposes no
                 // request of this member's earlier links, so from there on the member may repeat unanswered writes.
                 self.heartbeat_link = HeartbeatConnection::invited_by(&packet);
                 self.proposed = PROPOSED.read(&packet);

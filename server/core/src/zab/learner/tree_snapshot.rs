@@ -3,11 +3,6 @@
 //! A Java leader sends all that it has proposed during the transfer before NEWLEADER. Its snapshot can have effects of those
 //! transactions, so the learner cannot install it earlier, and cannot log them either. It therefore *folds* the committed ones
 //! into the snapshot: it applies them to that tree, as if the leader had sent a later one.
-//!
-//! The *journal* holds the transactions in memory. Their *bytes* are their size in the log, and their *weight* is all the memory
-//! that they take, with their parsed form. An *open* proposal has no commit yet.
-//!
-//! The `mutant!` switches inject bugs for the simulator, and do nothing in a release.
 
 use zk_jute::{Epoch, Zxid};
 
@@ -27,7 +22,7 @@ impl Learner {
         let is_long = journal.unapplied_weight() > max_weight / 4
             || journal.unapplied_bytes() > ctx.member.config.intake.unapplied_bytes;
         if is_long {
-            // `sync_committed` is the last COMMIT so far. One call folds at most `step_nodes` transactions, so that the core
+            // One call folds at most `step_nodes` transactions, so that the core
             // stays responsive. No client watches this tree, and `working` lets the PINGs go on meanwhile.
             let until = provably_committed(self.sync_committed, self.epoch);
             for txn in journal.take_from_snapshot_tail(until, ctx.member.config.rules.step_nodes) {
@@ -41,7 +36,7 @@ impl Learner {
         // If the open proposals alone exceed the memory, the learner cannot wait for their commits, which come behind more
         // of them. It may connect again if the leader proposes in its own epoch, because that leader has a quorum without
         // this member. A leader that compares its tree with its learners' is no Java server: it knows this memory, and stays
-        // within it. `headroom_beside` is the memory for data that the snapshot leaves free.
+        // within it.
         let may_leave = journal.appended().epoch() == self.epoch && !self.comparison.leader_compares();
         let parsed_bytes = journal.unapplied_weight() - journal.unapplied_bytes();
         if may_leave
@@ -55,8 +50,8 @@ impl Learner {
     }
 }
 
-/// Returns up to where a COMMIT from the leader of `epoch` is final. A leader that is not *established*, because no quorum has
-/// its history yet, also sends COMMIT for what a later leader may drop, and no TRUNC can undo a snapshot (ZOOKEEPER-1549). It
+/// Returns up to where a COMMIT from the leader of `epoch` is final. A leader that is not established also
+/// sends COMMIT for what a later leader may drop, and no TRUNC can undo a snapshot (ZOOKEEPER-1549). It
 /// proposes in its own epoch only once it is established.
 fn provably_committed(commit: Zxid, epoch: Epoch) -> Zxid {
     if commit.epoch() == epoch { commit } else { Zxid::ZERO }

@@ -2,9 +2,6 @@
 //!
 //! An input that the member does not accept waits outside the core, in its socket or queue. That is how a slow disk or a full
 //! memory slows down clients and other members.
-//!
-//! *Headroom* is capacity in memory or on disk. The *weight* of a transaction is the memory that it takes. It is *unlogged* until
-//! the disk has it, and *unapplied* until the tree has it.
 
 use zk_jute::ServerId;
 use zk_jute::quorum::QuorumPacket;
@@ -65,7 +62,7 @@ impl MemberState {
         let limits = &self.config.intake;
         let may_log = self.has_headroom_for_appends();
         let may_change_tree = self.has_headroom_for_changes();
-        // `has_headroom_for_requests` is about the disk: unanswered writes must not pile up faster than snapshots free log space.
+        // Unanswered writes must not pile up faster than snapshots free log space.
         let may_take_request =
             self.clients.outstanding() < limits.requests && self.has_headroom_for_requests();
 
@@ -81,8 +78,8 @@ impl MemberState {
         }
 
         // A learner only forwards requests, and stops once the open ones exceed the bytes that its leader takes
-        // (`forwarded_max`). Its transactions come from the link, so that is what waits for the disk and the tree. `is_behind`
-        // says that transactions are ready to be applied, which comes before more packets.
+        // (`forwarded_max`). Its transactions come from the link, so that is what waits for the disk and the
+        // tree. Transactions that are ready to be applied come before more packets.
         let may_forward = self.clients.outstanding_bytes() <= self.memory.forwarded_max();
         AcceptedInputs {
             requests: may_take_request && may_forward,

@@ -1,11 +1,8 @@
 //! Applies committed transactions to the shared tree, and tells the clients.
 //!
-//! A transaction is applied only when it is both committed and durable here (invariant 6). One *step* of the core, which is the
-//! handling of one input, applies a bounded amount of work, so that heartbeats and reads go on. A transaction that is too long
-//! for that goes to a *job* on another thread, if there is memory for one; see `LongTxn`. `apply_all` has no bound.
-//!
-//! `server/ARCHITECTURE.md` numbers the invariants. The `mutate!` and `mutant!` switches inject bugs for the simulator, and do
-//! nothing in a release.
+//! A transaction is applied only when it is both committed and durable here (invariant 6). One step applies a
+//! bounded amount of work, so that heartbeats and reads go on. A transaction that is too long for that goes
+//! to a job on another thread, if there is memory for one; see `LongTxn`. `apply_all` has no bound.
 
 use std::sync::Arc;
 
@@ -33,8 +30,8 @@ impl MemberState {
             }
             _ => work,
         };
-        // The *work* is about the number of nodes that change, and `atomic_nodes` is the most that needs no job. `has` says that
-        // the job for this transaction is done.
+        // The work is about the number of nodes that change. `has` says that the job for this transaction is
+        // done.
         work > self.config.rules.atomic_nodes()
             && !self.long_txn.has(txn.zxid())
             && self.memory.has_headroom_for_copies(work)
@@ -110,8 +107,8 @@ impl Ctx<'_> {
                 let applied = self.change_tree(txn, &mut tree, &mut watches);
                 self.check_digest(txn, &tree, &applied);
                 if applied.events.has_burst() {
-                    // A *burst* is the many events of one large transaction. The memory of the deleted nodes goes to those
-                    // events, so the member counts it again before it sends them.
+                    // The memory of the deleted nodes goes to the events of a large transaction, so the
+                    // member counts it again before it sends them.
                     self.member.memory.count(&tree, &mut watches, &shared.backlog);
                 }
                 self.tell_applied(txn, applied, &shared);
@@ -169,8 +166,9 @@ impl Ctx<'_> {
             self.member.digest_mismatches += 1;
             self.observe(Observation::DigestMismatch { zxid, expected, actual });
 
-            // A member that *suspects* its tree stops serving until it has compared the tree with others. It does not for a zxid
-            // that an earlier comparison has covered, in a resync, which has its own comparison, or as the only voter.
+            // A member that suspects its tree stops serving until it has compared the tree with others. It
+            // does not for a zxid that an earlier comparison has covered, in a resync, which has its own
+            // comparison, or as the only voter.
             let is_suspicious = self.member.suspects_mismatch_at(zxid);
             mutate!(mutant!("mismatch_only_counted") => is_suspicious = false);
             if is_suspicious {
@@ -183,8 +181,8 @@ impl Ctx<'_> {
         }
     }
 
-    /// Tells the watchers, the audit log, the client and the snapshot policy that `txn` is applied. A member that has replaced
-    /// its data by a leader's (a *resync*) may wait for its digest too.
+    /// Tells the watchers, the audit log, the client and the snapshot policy that `txn` is applied. A member
+    /// in a resync may wait for its digest too.
     fn tell_applied(&mut self, txn: &LoggedTxn, mut applied: AppliedTxn, shared: &Shared) {
         // A tree that may be wrong reaches no client (invariant 13). The answers below need no such check, because the member
         // forgot its clients when the suspicion began.

@@ -7,9 +7,6 @@
 //!
 //! A list that a person has written has the version 0, so each proposal in the log is newer. But the data may be older than the
 //! list, as in a restored copy. So a proposal counts against a written list only if the member has seen it under that list.
-//!
-//! `server/ARCHITECTURE.md` numbers the invariants. The `mutant!` switches inject bugs for the simulator, and do nothing in a
-//! release.
 
 use std::sync::Arc;
 

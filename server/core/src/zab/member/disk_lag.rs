@@ -3,8 +3,6 @@
 //! A member applies only what it has logged itself (invariant 6), so with a slow disk its clients wait although the ensemble
 //! goes on. The lag is the time for which a commit has waited for this disk, less an allowance. If it reaches a limit, the disk
 //! counts as slow, and `peer/slow_disk.rs` makes a leader hand over, and a follower send its clients away.
-//!
-//! `server/ARCHITECTURE.md` numbers the invariants.
 
 use zk_jute::Zxid;
 
@@ -44,7 +42,7 @@ impl DiskLag {
     /// Returns the lag in milliseconds. The member calls it after each input while it serves. While appends are `held` back until
     /// a snapshot has freed disk space, the lag says nothing about the disk.
     pub(crate) fn measure(&mut self, journal: &Journal, held: bool, timing: Timing, now: Instant) -> u64 {
-        // One commit is watched until the disk has it, and then the newest one. The `journal` is the log in memory.
+        // One commit is watched until the disk has it, and then the newest one.
         let committed = journal.committed();
         let durable = journal.durable();
         if committed <= durable || held {
@@ -62,8 +60,8 @@ impl DiskLag {
             .map_or(0, |watched| now.ms_since(watched.since).saturating_sub(2 * watched.commit_ms));
 
         // A disk near the limit must not send its clients away again and again, so a slow disk has a lower limit.
-        // `silence_ms` is also the silence after which a leader counts as failed. A disk stays slow until it has kept below its
-        // limit for `recovery_ms`, which is four times as long.
+        // A disk stays slow until it has kept below its limit for `recovery_ms`, which is four times
+        // `silence_ms`.
         let limit_ms = if self.is_slow() { timing.silence_ms / 2 } else { timing.silence_ms };
         if self.behind.is_some() && lag_ms >= limit_ms {
             self.slow_at = Some(now);

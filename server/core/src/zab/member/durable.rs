@@ -1,10 +1,7 @@
-//! The state in memory that follows the disk (invariant 3): the epochs, the durable zxid, the *markers*, which are decisions that
-//! the member has recorded on disk, and an installed snapshot. It advances here, when an operation has become durable or the disk
+//! The state in memory that follows the disk (invariant 3): the epochs, the durable zxid, the [`Marker`]s,
+//! and an installed snapshot. It advances here, when an operation has become durable or the disk
 //! was read. So a member never votes or acknowledges with something that a crash could take back. If the data on the disk is
 //! unusable, `peer/unusable.rs` takes what was read instead.
-//!
-//! `server/ARCHITECTURE.md` numbers the invariants. The `mutate!` and `mutant!` switches inject bugs for the simulator, and do
-//! nothing in a release.
 
 use std::sync::Arc;
 
@@ -38,7 +35,6 @@ impl Ctx<'_> {
                 member.data_state.epoch_entered();
                 self.out.emit(Effect::Observe(Observation::EpochCurrent(*epoch)));
             }
-            // A *fenced* member takes part in nothing, by an operator's request.
             IoKind::Marker(Marker::Fence { reason }) => {
                 member.data_state.found_fence(Some(Arc::clone(reason)))
             }
@@ -48,8 +44,6 @@ impl Ctx<'_> {
                 member.epochs.current = *current;
                 member.data_state.become_intact();
             }
-            // In a *resync*, the member moves its files away, and takes a leader's snapshot. `TakeBack` undoes that if no
-            // voter has its history. `Resynced` says that the new data has passed the comparison with the leader's.
             IoKind::Marker(Marker::Resync { since_ms, .. }) => member.resync = Some(Resync::begun(*since_ms)),
             IoKind::Marker(Marker::TakeBack) => member.resync = None,
             IoKind::Marker(Marker::Resynced) => {
@@ -79,7 +73,7 @@ impl Ctx<'_> {
             member.data_state.need_no_snapshot();
             member.lineage_tracker.forget_history();
 
-            // `current` is true if the role that asked for the installation still exists. If it has ended meanwhile, the member
+            // If the role that asked for the installation has ended, the member
             // reads its disk again instead (invariant 10).
             if done.current {
                 self.adopt_installed(tree_snapshot, *end);

@@ -1,14 +1,13 @@
 //! Finds out whether the leader and all voters have the extensions of ClickHouse Keeper.
 //!
-//! The extensions are operations beyond ZooKeeper's, which a client uses only if the server's feature flags *announce* them. A
-//! learner says in FOLLOWERINFO that it has them. A leader or observer master sends its [`Extensions`] in LEADERINFO and PING:
-//! `Absent` if it lacks them, `Served` if another voter may lack them, and `Announced` if all voters have them.
+//! The extensions are operations beyond ZooKeeper's, which a client uses only if the server's feature flags
+//! announce them. A learner says in FOLLOWERINFO that it has them. A leader or observer master sends its
+//! [`Extensions`] in LEADERINFO and PING: `Absent` if it lacks them, `Served` if another voter may lack them,
+//! and `Announced` if all voters have them.
 //!
 //! A voter that has not been heard counts as one that has them, unless a leader has said that some voter lacks them. So an
 //! ensemble of these servers goes on announcing them while a member restarts. The price is that a client may learn of them just
 //! before a Java voter joins.
-//!
-//! The `mutate!` and `mutant!` switches inject bugs for the simulator, and do nothing in a release.
 
 use zk_jute::ServerId;
 use zk_jute::quorum::QuorumPacket;
@@ -71,7 +70,6 @@ impl MemberState {
         }
 
         mutate!(mutant!("announces_beside_plain_voters") => all_have_them = true);
-        // `keeper_extensions` is this member's own setting `keeper.extensions`.
         let extensions = if !self.config.rules.keeper_extensions {
             Extensions::Absent
         } else if all_have_them {

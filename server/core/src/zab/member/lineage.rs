@@ -2,13 +2,12 @@
 //!
 //! The file has three things that the logs and snapshots cannot show:
 //!
-//! - The *table of epochs* has the last zxid of each epoch and the time of its first transaction. So it says whether the history
-//!   contains a transaction, also one from before the snapshot with which a load begins.
-//! - The *match zxid* of each voter is a commit that a leader has seen it log. No crash puts a voter below that, so one with less
-//!   was restored to an older state. A restore sets that voter's own file back too. It learns of its loss from the files of the
-//!   *other* members, which tell it its match zxid in an election.
-//! - The *fingerprints* are checksums of the trees of the last snapshots. A load compares them to find a snapshot that has
-//!   changed on disk.
+//! - The table of epochs says whether the history contains a transaction, also one from before the snapshot
+//!   with which a load begins.
+//! - No crash puts a voter below its match zxid, so one with less was restored to an older state. A restore
+//!   sets that voter's own file back too. It learns of its loss from the files of the other members, which
+//!   tell it its match zxid in an election.
+//! - A load compares the fingerprints of the last snapshots to find one that has changed on disk.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

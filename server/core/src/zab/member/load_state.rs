@@ -1,6 +1,4 @@
-//! The state that belongs to a *load*, in which the member reads its whole data directory (invariant 20).
-//!
-//! `server/ARCHITECTURE.md` numbers the invariants.
+//! The state that belongs to a load (invariant 20).
 
 use zk_jute::tree_snapshot::UnappliedTail;
 
@@ -15,7 +13,8 @@ pub(super) enum TreePlace {
     Shared,
     /// The member has freed it, and reads its disk or receives a snapshot.
     Released,
-    /// The tree is here, because it is not known to be committed. The shared tree is empty, or that of the snapshot.
+    /// The tree is here, because it is *tentative*: a load has applied transactions that are not known to be
+    /// committed. The shared tree is empty, or that of the snapshot.
     Tentative(Box<DataTree>),
 }
 

@@ -1,4 +1,4 @@
-//! A transaction that changes too many nodes for one *step* of the core, which is the handling of one input.
+//! A transaction that changes too many nodes for one step.
 //!
 //! A job applies it to a copy of the tree on another thread. Clients read the old tree meanwhile, and one short step replaces
 //! that tree, so the transaction stays atomic.

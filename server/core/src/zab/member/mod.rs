@@ -6,17 +6,6 @@
 //! The files of this folder each add one job to those two types. Three of them guard an invariant by being the only code that
 //! does something: `apply.rs` applies transactions to the shared tree, `durable.rs` sets the epochs, and `configuration.rs`
 //! changes the members.
-//!
-//! # Terms
-//! - The *journal* is what the member knows of its log, in memory. A *load* reads the whole data directory.
-//! - A *step* is the handling of one input. A *job* is work that runs on another thread.
-//! - A tree is *tentative* if a load has applied transactions that are not known to be committed, and *released* if the member
-//!   has freed it. It is *suspected of divergence* if a digest or another member's tree contradicts it.
-//! - In a *resync*, the member *quarantines* its files, which moves them away, and takes a leader's snapshot.
-//! - The *heartbeat link* is a learner's second connection to its leader, which carries only PINGs.
-//!
-//! `server/ARCHITECTURE.md` numbers the invariants. The `mutate!` and `mutant!` switches inject bugs for the simulator, and do
-//! nothing in a release.
 
 mod admission;
 mod apply;
@@ -122,7 +111,7 @@ pub(crate) struct MemberState {
     /// When the disk last completed an append.
     pub last_logged_at: Instant,
     /// The last transaction that ends an expired session. It is appended, or a heartbeat link has announced it. A learner that
-    /// lacks it must get no lease, its permission to answer sessions, or it could answer that one (invariant 22).
+    /// lacks it must get no lease, or it could answer that one (invariant 22).
     pub last_expiry: Zxid,
     /// The [work](LoggedTxn::work) that this step may still apply. The bound keeps a step short, so that heartbeats go on.
     pub step_left: usize,
@@ -437,8 +426,8 @@ impl Ctx<'_> {
     /// The role begins to serve in `epoch`. `takes_clients` is false for a follower with a slow disk, and for a leader with
     /// `leaderServes=no`.
     pub(crate) fn start_serving(&mut self, epoch: Epoch, takes_clients: bool) {
-        // A resync ends here. It is *proving* from its snapshot until the member accepts that data. A learner has compared its
-        // digest with the leader's by now, and a leader's own data counts as right.
+        // A resync ends here. A learner has compared its digest with the leader's by now, and a leader's own
+        // data counts as right.
         if self.member.is_proving_resync() {
             self.member.io.submit(PersistOp::Marker(Marker::Resynced), self.out);
         }

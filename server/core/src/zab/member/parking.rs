@@ -1,13 +1,12 @@
-//! *Parks* the connections of a member while its leader changes: they stay open, and their requests wait.
+//! Parks the connections of a member while its leader changes: they stay open, and their requests wait.
 //!
 //! Upstream closes all connections when a role ends. Parking is safe only if the lost leader logged each resumed session.
 //! Otherwise a connection could belong to a session that has moved, and its writes would land behind newer ones (invariant 23).
 //! `zab/clients/parking.rs` decides about the requests.
 //!
-//! Where a connection must close and comes from a proxy, and its watches have missed no event, the member tries a *session
-//! handoff*: it gives the proxy the watches, so that the session goes on at another member without a missed event.
-//!
-//! `server/ARCHITECTURE.md` numbers the invariants.
+//! Where a connection must close and comes from a proxy, and its watches have missed no event, the member
+//! tries a [session handoff](zk_jute::proxy::SessionHandoff): it gives the proxy the watches, so that the
+//! session goes on at another member without a missed event.
 
 use bytes::Bytes;
 use zk_jute::Epoch;
@@ -57,8 +56,8 @@ impl Ctx<'_> {
 
         let now = self.now.mono;
         let config = &self.member.config;
-        // The parking counts as *long* after `parking_ms`, 2 s by default: see `watch_parking`. It ends after syncLimit, but not
-        // before it is long.
+        // The parking counts as long after `parking_ms`, 2 s by default: see `watch_parking`. It ends after
+        // syncLimit, but not before it is long.
         let long_at = now.plus_ms(config.timing.parking_ms());
         self.member.clients.parked = Some(ParkedConnections {
             until: now.plus_ms(self.member.ticks_ms(config.sync_limit)).max(long_at),
@@ -109,8 +108,8 @@ impl Ctx<'_> {
         }
 
         // A write may be sent again only if its first copy can never commit. In the same epoch, that holds once this member has
-        // applied all that the leader had proposed (`is_settled`). A leader of an earlier release does not say how much that is.
-        // The session must exist too: the upgrade of a local session may be lost.
+        // applied all that the leader had proposed (`is_settled`). A Java leader does not say how much that
+        // is. The session must exist too: the upgrade of a local session may be lost.
         let first_copy_is_lost = is_next_epoch || parked.is_settled;
         let MemberState { clients, local, shared, pending_audit, .. } = &mut *self.member;
         let tree = shared.tree.read();

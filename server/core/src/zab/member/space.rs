@@ -1,12 +1,10 @@
 //! Keeps the log within its budget on the disk.
 //!
 //! A purge can remove a log only after a snapshot covers it, and the writes under way can be larger than a small volume. So when
-//! the log outruns the snapshots, the member *holds* further appends: they are in the *journal*, the log in memory, but do not go
+//! the log outruns the snapshots, the member holds further appends: they are in the journal, but do not go
 //! to the disk until a snapshot has freed space. A held append is not acknowledged, and waits for at most half of syncLimit.
 //!
 //! The budget follows the free space. `log_max` is the most bytes that the log should have after the newest complete snapshot.
-//!
-//! The `mutate!` and `mutant!` switches inject bugs for the simulator, and do nothing in a release.
 
 use zk_jute::Zxid;
 
@@ -21,8 +19,7 @@ impl MemberState {
     pub(crate) fn space_measured(&mut self, space: &DiskSpace) {
         self.snapshots.set_budget(space.budget(self.snapshot_bytes()));
         self.snapshots.set_last_bytes(space.newest_snapshot_bytes);
-        // `space_for_data` is what writes may still put into the log. The measurement has not seen the appends that are under
-        // way.
+        // The measurement has not seen the appends that are under way.
         self.space_for_data = space.for_data().saturating_sub(self.journal.unlogged_bytes() as u64);
     }
 

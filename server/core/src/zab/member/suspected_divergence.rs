@@ -1,15 +1,9 @@
-//! A member that is *suspected of divergence* has a tree that may be wrong (invariant 13).
+//! What a member does while it suspects that its tree is wrong (invariant 13).
 //!
 //! The suspicion begins if the tree contradicts a digest in the member's own log, if a loaded snapshot does not have the
 //! fingerprint with which it was written, or if another member has another tree. `suspects_mismatch_at` and `examine_tree` have
 //! the exceptions. The member then serves no client and writes no snapshot, but still reports its tree to other members. The
 //! suspicion ends by a comparison with other members, or when the member gives that tree up; see `zab/learner/comparison.rs`.
-//!
-//! A *fingerprint* is upstream's digest of a tree, and a sum over what that leaves out, such as ACLs. In a *resync*, a member
-//! replaces all its data by a leader's snapshot.
-//!
-//! `server/ARCHITECTURE.md` numbers the invariants. The `mutate!` and `mutant!` switches inject bugs for the simulator, and do
-//! nothing in a release.
 
 use zk_jute::Zxid;
 use zk_jute::epochs::Fingerprint;

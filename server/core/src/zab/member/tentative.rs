@@ -1,16 +1,9 @@
-//! A *tentative* tree is one that a *load*, the reading of the data directory, has built from transactions that are not known to
-//! be committed (invariant 20).
+//! Keeps a tentative tree out of sight until its transactions are known to be committed (invariant 20).
 //!
 //! The logs of a Java server and of a killed member do not say what is committed. A load applies them anyway, or the member would
 //! read them again while its leader waits. The tree stays here, where no client and no snapshot file sees it, until all of it is
 //! committed. Only a new leader may send it earlier: see `zab/leader/tentative.rs`. A transaction cannot be taken out of a tree.
 //! If the member needs an earlier state, it reads its disk again and applies less.
-//!
-//! The *database* is `shared.tree`, which clients read. The *journal* is the log in memory. It has `applied` its transactions to
-//! the tree up to one zxid, `appended` them to the log up to another, and they are `durable` up to the last fsync.
-//!
-//! `server/ARCHITECTURE.md` numbers the invariants. The `mutate!` and `mutant!` switches inject bugs for the simulator, and do
-//! nothing in a release.
 
 use zk_jute::tree_snapshot::UnappliedTail;
 use zk_jute::{Epoch, Zxid};
