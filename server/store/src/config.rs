@@ -33,8 +33,8 @@ pub struct StoreConfig {
     pub trust_empty: bool,
     /// `snapshot.compression.method`: of periodic snapshots.
     pub compression: Compression,
-    /// `serializeLastProcessedZxid.enabled`: snapshots end with the zxid of their name, which releases before 3.9 do not know
-    /// but do not mind.
+    /// `serializeLastProcessedZxid.enabled`: snapshots end with the zxid of their name, which Java servers
+    /// before 3.9 do not know but do not mind.
     pub last_processed: bool,
     /// Longest transaction or snapshot record in bytes, at most [`LONGEST_RECORD`]. It must be no less than what any member
     /// may write (`jute.maxbuffer` and what upstream allows on top of it), or what was logged could not be read back.

@@ -2,9 +2,10 @@
 //!
 //! Everything this crate writes goes through [`Disk`], so that the real file system ([`crate::file_disk`]), the plain
 //! in-memory disk ([`crate::mem_disk`]) and the simulator's faulty disk are interchangeable. The trait is small and
-//! synchronous, and it separates what file systems separate: the *bytes* of a file are durable after
-//! [`DiskFile::sync`], its *name* only after [`Disk::sync_dir`] on the directory. Code that forgets the second loses
-//! whole files in a power cut, which is why creation, renaming and removal promise nothing on their own.
+//! synchronous, and it separates what file systems separate: the bytes of a file are durable after
+//! [`DiskFile::sync`], its name only after [`Disk::sync_dir`] on the directory. Code that forgets the second
+//! loses whole files in a power cut, which is why creation, renaming and removal promise nothing on their
+//! own.
 //!
 //! `tests/store/disk_suite.rs` checks that an implementation behaves as described here.
 

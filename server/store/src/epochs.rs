@@ -71,7 +71,7 @@ impl<D: Disk> Store<D> {
         self.write_reserved(&path, &epoch.to_string())
     }
 
-    /// Replaces a small file; on a full disk it takes the reserve.
+    /// Replaces a small file. On a full disk it gives up the *reserve*, a file that only takes space.
     pub(crate) fn write_reserved(&mut self, path: &Path, content: &str) -> Result<(), StoreError> {
         match files::write_small(&self.disk, path, content) {
             Err(StoreError::NoSpace { .. }) if self.release_reserve()? => {

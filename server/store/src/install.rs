@@ -1,5 +1,6 @@
-//! *Installs* a leader's snapshot in place of all history (upstream `Learner.syncWithLeader` on SNAP, made crash-safe), and gives
-//! periodic snapshots their names. After any crash, the member has either the old history or the new one.
+//! Installs a leader's snapshot in place of all history (upstream `Learner.syncWithLeader` on SNAP, made
+//! crash-safe), and gives periodic snapshots their names. After any crash, the member has either the old
+//! history or the new one.
 //!
 //! Two more things change in the same atomic step:
 //! - The transactions that the leader sent after its snapshot. This member may be one of those that made them committed, and must
@@ -127,7 +128,7 @@ impl<D: Disk> Store<D> {
         current: Epoch,
     ) -> Result<(), StoreError> {
         self.log.roll()?;
-        self.legacy_markers.drop_clean(&self.disk, &self.layout)?;
+        self.history_markers.drop_clean(&self.disk, &self.layout)?;
 
         // Step 1: the log, and then the snapshot.
         if !tail.is_empty() {
@@ -191,7 +192,7 @@ impl<D: Disk> Store<D> {
         }
         self.remove_markers(&[COMMITTED])?;
         self.install_staged_lineage()?;
-        self.legacy_markers.removed(COMMITTED);
+        self.history_markers.removed(COMMITTED);
 
         // Steps 4 and 5.
         self.replace_logs(log)?;
@@ -338,7 +339,7 @@ pub(crate) struct InstallMarker {
     zxid: Zxid,
     /// The first transaction of the log that belongs to it, if any.
     log: Option<Zxid>,
-    /// The current epoch. The first released version did not write it.
+    /// The current epoch. A stored marker may lack it.
     current: Option<Epoch>,
 }
 

@@ -19,7 +19,7 @@ use crate::names::{suffixed, tmp_of};
 /// Longest configuration that is read, bytes: 255 members with long names and several addresses take a tenth of it.
 const MAX_TEXT: u64 = 1 << 20;
 
-/// Comments that commit ad0239a has put around a committed configuration.
+/// Comments around a committed configuration, in files that commit ad0239a has stored.
 const FIRST_LINE: &str = "# This file is complete only with the line \"# end\".\n";
 const LAST_LINE: &str = "# end";
 

@@ -18,7 +18,7 @@ pub(crate) const INSTALLING: &str = "installing";
 /// Written at an orderly stop; holds the last logged zxid in hexadecimal.
 pub(crate) const CLEAN: &str = "clean";
 /// Written at an orderly stop; holds the last zxid that is known to be committed, in hexadecimal. It is there twice, so
-/// that damage shows. Earlier releases wrote it once.
+/// that damage shows. A stored marker may have it only once.
 pub(crate) const COMMITTED: &str = "committed";
 /// Holds the first zxid ever logged here, which proves that a log starting with it needs no snapshot.
 pub(crate) const ORIGIN: &str = "origin";

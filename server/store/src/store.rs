@@ -20,7 +20,7 @@ use crate::log_repair::damaged::DamagedLogs;
 use crate::names::{CLEAN, COMMITTED, Layout, ORIGIN};
 use crate::record::hard_state::HardState;
 use crate::record::hard_state_files::HardStateWriter;
-use crate::state::{Epochs, Health, HistoryBeginning, HistoryEnd, Inherited, KnownSnapshots, LegacyMarkers};
+use crate::state::{Epochs, Health, HistoryBeginning, HistoryEnd, HistoryMarkers, Inherited, KnownSnapshots};
 
 /// The durable state of one member.
 pub struct Store<D: Disk> {
@@ -36,7 +36,7 @@ pub struct Store<D: Disk> {
     pub(crate) end: HistoryEnd,
     pub(crate) epochs: Epochs,
     pub(crate) snapshots: KnownSnapshots,
-    pub(crate) legacy_markers: LegacyMarkers,
+    pub(crate) history_markers: HistoryMarkers,
     pub(crate) inherited: Inherited,
 }
 
@@ -57,7 +57,7 @@ impl<D: Disk> Store<D> {
             end: HistoryEnd::default(),
             epochs: Epochs::default(),
             snapshots: KnownSnapshots::default(),
-            legacy_markers: LegacyMarkers::default(),
+            history_markers: HistoryMarkers::default(),
             inherited: Inherited::default(),
         }
     }
@@ -126,7 +126,7 @@ impl<D: Disk> Store<D> {
     }
 
     fn append_ready(&mut self, zxid: Zxid, body: &Bytes) -> Result<(), StoreError> {
-        self.legacy_markers.drop_clean(&self.disk, &self.layout)?;
+        self.history_markers.drop_clean(&self.disk, &self.layout)?;
         if self.log.is_closed() && !self.beginning.has_history() {
             // Before the log exists: a log that starts with this zxid is then known to be the whole history.
             self.record_origin(zxid)?;
@@ -147,7 +147,7 @@ impl<D: Disk> Store<D> {
     pub(crate) fn record_origin(&mut self, first: Zxid) -> Result<(), StoreError> {
         let text = format!("{:x}", first.0);
         self.write_reserved(&self.layout.in_snap_dir(ORIGIN), &text)?;
-        self.legacy_markers.written(ORIGIN, text);
+        self.history_markers.written(ORIGIN, text);
         Ok(())
     }
 
@@ -193,7 +193,7 @@ impl<D: Disk> Store<D> {
         let cut = self.log.cut_padding();
         self.fail_on_error(cut)?;
         let path = self.layout.in_snap_dir(CLEAN);
-        self.legacy_markers.stop_begins();
+        self.history_markers.stop_begins();
         let written = self.write_reserved(&path, &format!("{:x}", zxid.0));
         let written = written.and_then(|()| self.update_hard_state(HardState::stop));
         self.fail_unless_full(written)
@@ -208,7 +208,7 @@ impl<D: Disk> Store<D> {
         let twice = format!("{0:x} {0:x}", zxid.0);
         match files::write_small(&self.disk, &self.layout.in_snap_dir(COMMITTED), &twice) {
             Err(StoreError::NoSpace { .. }) => Ok(()),
-            written => self.fail_on_error(written).map(|()| self.legacy_markers.written(COMMITTED, twice)),
+            written => self.fail_on_error(written).map(|()| self.history_markers.written(COMMITTED, twice)),
         }
     }
 

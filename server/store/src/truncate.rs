@@ -143,7 +143,7 @@ impl<D: Disk> Store<D> {
     }
 
     fn cut(&mut self, cut: Cut) -> Result<(), StoreError> {
-        self.legacy_markers.drop_clean(&self.disk, &self.layout)?;
+        self.history_markers.drop_clean(&self.disk, &self.layout)?;
 
         if cut.logs_cover_snapshots {
             self.cut_snapshots(&cut.snapshots)?;

@@ -1,6 +1,4 @@
-//! The damage that the last *recovery* (a load of the files) has found, and how far its log repair is.
-//!
-//! A *log repair* rewrites the logs, and stops at each *gap* of missing transactions until another member sends them in an *offer*.
+//! The damage that the last recovery has found, and how far its log repair is.
 
 use zk_jute::damage::{Damage, RepairOffer, RepairProgress};
 
@@ -27,7 +25,7 @@ impl<D: Disk> DamagedLogs<D> {
         &self.damage
     }
 
-    /// The hard state, or durable record, that the member keeps until it has a history again. It has the epoch and the zxid that
+    /// The hard state that the member keeps until it has a history again. It has the epoch and the zxid that
     /// the member may have acknowledged. `None` if those are not known.
     pub(crate) fn required(&self) -> Option<HardState> {
         self.required.clone()

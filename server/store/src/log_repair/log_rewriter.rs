@@ -1,5 +1,5 @@
-//! Repairs damaged logs. It copies each log after a snapshot, record by record, and stops at each *gap* of missing transactions
-//! until another member has sent them in an *offer*. The zxid 1/4 is transaction 4 of epoch 1.
+//! Repairs damaged logs. It copies each log after a snapshot, record by record, and stops at each gap until
+//! another member has sent an offer for it.
 //!
 //! A copy replaces its log in one step, when it is known to be complete. So a crash leaves each gap closed or as visible as it
 //! was. If 1/4 and 1/5 are missing before 2/1, a log with only 1/4 would look complete. The damaged log stays in `damaged-ZXID`.
@@ -30,7 +30,7 @@ pub(crate) struct LogRewriter<D: Disk> {
     snapshot: Zxid,
     /// The history must reach this zxid. Own records after it are copied too.
     until: Zxid,
-    /// The last zxid of each recent epoch, from the *hard state*, a record that the member keeps outside its logs.
+    /// The last zxid of each recent epoch, from the hard state.
     epoch_ends: Vec<Zxid>,
     /// The history is complete up to here.
     last: Zxid,

@@ -1,12 +1,7 @@
-//! Reads an *offer*: consecutive transactions for a *gap*, which is a run of transactions that the damaged logs of another member
-//! lack. The own logs may be damaged too. The zxid 1/4 is transaction 4 of epoch 1.
+//! Reads an offer for a gap in the damaged logs of another member. The own logs may be damaged too.
 //!
 //! An offer has only transactions that the asking member's history has too. Within an epoch, a zxid names one transaction, so
 //! any intact record will do. A gap across epochs needs more: see [`read_run`].
-//!
-//! The *hard state* is a record that a member keeps outside its logs. It has the current epoch, and the last zxid of recent epochs.
-//! A `Salvage` reads the intact records of logs, and skips the damaged ones. A gap begins after `gap.after`, and includes
-//! `gap.until`.
 
 use zk_jute::damage::{LogGap, RepairOffer};
 

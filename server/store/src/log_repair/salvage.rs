@@ -1,7 +1,4 @@
 //! Reads each intact record of the logs, also behind damage, and tells whether a transaction may be missing before it.
-//!
-//! The zxid 1/3 is transaction 3 of epoch 1. The line with `mutants::is_active` injects a bug for the simulator to find, and does
-//! nothing in a release.
 
 use zk_jute::Zxid;
 use zk_jute::txn::LoggedTxn;
@@ -26,7 +23,7 @@ pub(crate) struct Salvaged {
 impl Salvaged {
     /// True if the files prove that this transaction comes right after `last`. `filled` is the size of the records that
     /// other members have supplied since the previous intact one, up to `last`. `epoch_ends` are the last zxids of recent epochs,
-    /// from the *hard state*, a record that the member keeps outside its logs.
+    /// from the hard state.
     ///
     /// The zxids alone prove it only within an epoch: the first transaction of an epoch can follow any other.
     pub(crate) fn is_next(&self, last: Zxid, filled: u64, epoch_ends: &[Zxid]) -> bool {

@@ -1,7 +1,7 @@
-//! Begins and continues a *log repair*, until the history is the one that the member has acknowledged.
+//! Begins and continues a log repair, until the history is the one that the member has acknowledged.
 //!
 //! The repair rewrites the damaged logs, and stops wherever transactions are missing, until another member sends them in an
-//! *offer*. It ends at the zxid in the *hard state*, the record in which the member keeps how far it has logged.
+//! offer. It ends at the last logged zxid in the hard state.
 
 use zk_jute::Zxid;
 use zk_jute::damage::{RepairOffer, RepairProgress};
@@ -56,7 +56,6 @@ impl<D: Disk> Store<D> {
         let dir = &self.layout.snap_dir;
         // While the installation of a leader's snapshot is unfinished, the hard state does not tell where the history ends.
         let is_installing = files::exists(&self.disk, &self.layout.in_snap_dir(INSTALLING))?;
-        // `required` is the hard state with the position that the member has acknowledged. It is `None` without a valid one.
         let required = match self.damaged.as_ref().and_then(DamagedLogs::required) {
             Some(required) if !is_installing => required,
             _ => return Err(StoreError::refused(dir, "it is not known where the history ends")),
@@ -69,7 +68,6 @@ impl<D: Disk> Store<D> {
 
         // The repair begins after the newest intact snapshot, or else before the first transaction that the member ever logged.
         let mut snapshots = files::list_snapshots(&self.disk, &self.layout)?;
-        // A *rejected* snapshot is one that a load could not use, although its checksums may fit.
         snapshots.retain(|named| !self.snapshots.is_rejected(&named.path));
         // The list begins with the newest snapshot. A load into `NullSink` checks the file, and builds no tree.
         let intact = snapshots

@@ -1,12 +1,8 @@
-//! The *hard state* of a member, and its bytes: the epochs that it has accepted, and how far it has logged. No I/O.
+//! The [`HardState`] of a member, and its bytes. No I/O.
 //!
 //! Upstream's files cannot tell a torn tail from damage, a lost log from none, or a flipped bit from another epoch. The hard state
 //! can, because it has a checksum and is written separately from them. Its file is called `promises`.
 //! [`crate::recovery::judge`] compares it with the logs.
-//!
-//! A *position* is a current epoch and a last zxid, which elections compare. A member with damaged files fetches the missing
-//! transactions from others (a *log repair*), or moves its files into a *quarantine* and takes a leader's snapshot (a *resync*).
-//! Meanwhile it *requires* a position: it votes only for a member that has at least as much.
 //!
 //! The hard state has 128 bytes, in big-endian order:
 //!
@@ -54,11 +50,12 @@ pub(crate) enum HardStateStage {
     /// It has loaded files that may lack what it has acknowledged. With `is_restored`, a person seems to have chosen them. With
     /// `is_exact`, it has acknowledged nothing beyond `durable`. See [`zk_jute::damage::UnverifiedHistory`].
     ///
-    /// On disk this is `Running` with a negative identity. A server of commit ad0239a, which does not know this stage, then takes
-    /// the directory for the copy of a running server.
+    /// On disk this is `Running` with a negative identity, which is the format of 0.4.0.
     Unverified { is_restored: bool, is_exact: bool },
 }
 
+/// The *hard state*, as in Raft: a small record of the member's epochs, and of its last logged and committed
+/// zxids. It lies outside the logs, so that a start can tell whether those have lost transactions.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct HardState {
     /// Rises with each durable write. The hard state is in two files, and the one with the later generation counts.

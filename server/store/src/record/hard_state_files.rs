@@ -1,4 +1,4 @@
-//! The two files with the [`HardState`] of a member: its epochs, and the last zxid that it has logged. A start compares that zxid
+//! The two files with the [`HardState`] of a member. A start compares its last logged zxid
 //! with the logs, to notice a loss.
 //!
 //! | copy   | file            | beside        | gets each zxid                                            |
@@ -7,21 +7,19 @@
 //! | second | `promises-copy` | the snapshots | about once a second, in a *mirror* behind its own content |
 //!
 //! The committed zxid and the ends of epochs travel the same way, and so do three fields that a new zxid resets (see
-//! [`HardStateWriter::logged`]). Any other change begins a new *generation*. It overwrites both files in place, one after the other
-//! and each with an fsync, so a kill leaves at least one intact. There are two weaker cases. A power cut can tear the unsynced first
-//! copy together with the head of the second, and only the mirror is left. And a copy for which the disk has no space is removed, so
-//! a full disk can leave none.
+//! [`HardStateWriter::logged`]). Any other change begins a new generation. It overwrites both files in place,
+//! one after the other and each with an fsync, so a kill leaves at least one intact. There are two weaker
+//! cases. A power cut can tear the unsynced first copy together with the head of the second, and only the
+//! mirror is left. And a copy for which the disk has no space is removed, so a full disk can leave none.
 //!
 //! A zxid gets no fsync of its own because that would double the latency of each write. The first copy is beside the logs, so that
 //! a snapshot of their volume never has it ahead of them. [`sync_hard_state`] renews the mirror, which counts only if the first
 //! copy is lost or older than the second file.
 //!
-//! Each copy has the *identity* of the file to which it was written ([`Disk::identity`]): the file's time of creation, or else its
-//! inode. A file that a tool has copied has another one, so a start notices that the hard state may be from another moment than
-//! the logs. Each copy also has the *boot* of the machine ([`Disk::boot`]). If a start finds the same boot, there was no power cut.
-//!
-//! The zxid 1/3 is transaction 3 of epoch 1. The line with `mutate!` injects a bug for the simulator to find, and does nothing in
-//! a release.
+//! Each copy has the identity of the file to which it was written ([`Disk::identity`]): the file's time of
+//! creation, or else its inode. A file that a tool has copied has another one, so a start notices that the
+//! hard state may be from another moment than the logs. Each copy also has the boot of the machine
+//! ([`Disk::boot`]). If a start finds the same boot, there was no power cut.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -74,8 +72,6 @@ fn is_from_before_a_wipe(first: &HardState, second: &HardState) -> bool {
         return first.accepted < second.accepted;
     }
 
-    // `durable` is the last logged zxid. `cut` says that a TRUNC has lowered it on purpose. `accepted` and `current` are the two
-    // epochs.
     let has_logged_less = first.current == second.current && !first.cut && first.durable < second.durable;
     first.generation > second.generation && has_logged_less
 }

@@ -1,13 +1,12 @@
 //! The file `lineage`, with which a member recognizes its history after a restart. It has three tables:
 //!
-//! - The *table of epochs* says whether a history contains a transaction. For each epoch it has the last zxid, and the time in
-//!   the first transaction. That time tells two epochs with the same number apart. Example: an ensemble is restored from a
+//! - The table of epochs has the last zxid of each epoch, and the time in its first transaction. That time
+//!   tells two epochs with the same number apart. Example: an ensemble is restored from a
 //!   backup of epoch 4, and begins epoch 5 for a second time. A member that was not restored has zxids of the first epoch 5,
 //!   and only the time shows that they name other transactions.
-//! - The *match zxid* of each voter is a commit that the leader has seen it log. A voter that returns with less has lost data.
-//!   The table has a row for each voter with which the member has last served. With `forceSync=no`, each row has the zxid 0.
-//! - The *fingerprint* of each snapshot has two sums over its tree: upstream's digest, and a sum over what that leaves out, such
-//!   as ACLs. They show a change that the snapshot's checksums do not.
+//! - The table of match zxids has a row for each voter with which the member has last served. With
+//!   `forceSync=no`, each row has the zxid 0.
+//! - The fingerprints of the snapshots show a change that their checksums do not.
 //!
 //! A missing or damaged file reads as three empty tables. That loses no znode and prevents no start. But the member then cannot
 //! notice that one of its present snapshots has changed, or tell a voter that it has lost a commit, and it may be unable to say

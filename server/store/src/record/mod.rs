@@ -1,8 +1,8 @@
 //! What a member writes down beside its logs and snapshots:
 //!
-//! - The *hard state* says how far it has logged, so that a start notices a loss.
-//! - The two *epoch files* are upstream's `acceptedEpoch` and `currentEpoch`.
-//! - The *lineage* has tables with which it recognizes its history.
+//! - The [hard state](hard_state::HardState) says how far it has logged, so that a start notices a loss.
+//! - The two epoch files are upstream's `acceptedEpoch` and `currentEpoch`.
+//! - The [lineage](zk_jute::epochs::Lineage) has tables with which it recognizes its history.
 
 pub(crate) mod epoch_file;
 pub(crate) mod hard_state;

@@ -1,12 +1,8 @@
-//! The operations of the store that change its *hard state*: the record of the member's epochs, and of its last logged and
-//! committed zxids.
+//! The operations of the store that change its hard state.
 //!
-//! The hard state is in two files, or *copies*. Zxids, and the flags that a new zxid resets, go into the first copy without an
-//! fsync. Other changes go into both, durably. A copy for which the disk has no space is left out.
-//! `hard_state_files` has the order of the writes.
-//!
-//! The record lies outside the logs, so that a start can tell whether those have lost transactions. The *store* is the code that
-//! reads and writes the data directory.
+//! The hard state is in two files, or copies. Zxids, and the flags that a new zxid resets, go into the first
+//! copy without an fsync. Other changes go into both, durably. A copy for which the disk has no space is left
+//! out. `hard_state_files` has the order of the writes.
 
 use zk_jute::Zxid;
 

@@ -3,8 +3,6 @@
 //! A logged change has the digest of the tree after it, so the replay of one checks the snapshot too. A start that applies no
 //! change after its snapshot has no such check. It takes the digest of the last change before the snapshot, or else that of an
 //! earlier snapshot, if intact logs show that nothing has changed since.
-//!
-//! The line with `mutants::is_active` injects a bug for the simulator to find, and does nothing in a release.
 
 use zk_jute::Zxid;
 use zk_jute::txn::{LoggedTxn, Txn, TxnDigest};

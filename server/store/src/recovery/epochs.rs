@@ -1,9 +1,8 @@
 //! Derives missing epochs from the rest of the data (upstream `QuorumPeer.loadDataBase`).
 //!
 //! The *accepted* epoch is the last one that the member has promised to a leader. The *current* epoch is that of the last leader
-//! whose history it has. The *hard state*, a record with a checksum that this server keeps beside the epoch files, has both. If
-//! it exists, a start corrects the files from it, unless the member has written no epoch yet. Otherwise a start derives only what
-//! is provably safe:
+//! whose history it has. The hard state has both. If it exists, a start corrects the files from it, unless
+//! the member has written no epoch yet. Otherwise a start derives only what is provably safe:
 //!
 //! - Both files are missing: the data never belonged to a quorum that wrote them (standalone, or before 3.4). Both become the
 //!   epoch of the last zxid, as upstream does, or 0 without a history.

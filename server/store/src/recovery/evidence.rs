@@ -1,13 +1,5 @@
 //! Collects the [`DirectoryEvidence`] of a directory, and turns the verdict of [`judge`] into an acceptance or a refusal. After a
 //! refusal, it finds out what the damaged member may have acknowledged. Nothing here writes.
-//!
-//! # Terms
-//!
-//! - The *hard state* is a small record of the member's epochs and of the last zxid that it has logged. It is in two files, and
-//!   only the *first copy*, beside the logs, gets each zxid. It counts as *copied* if a tool seems to have put it here.
-//! - The marker file `clean` has the last zxid of an orderly stop.
-//! - A history is *unverified* if it loads, but the member may have acknowledged more. It then asks the other voters.
-//! - A damaged member fetches the missing transactions (a *log repair*), or replaces its data with a leader's (a *resync*).
 
 use std::path::Path;
 
@@ -86,10 +78,9 @@ impl<D: Disk> Store<D> {
             return Ok(evidence);
         };
 
-        // The flag `cut` records a TRUNC, so that a start notices if the truncated transactions come back. But a standalone server
-        // of another release goes on in the old epoch after a TRUNC, and begins a log for that. Those transactions are new,
-        // although they have the zxids of the truncated ones. `has_dropped` is true for a zxid that the TRUNC has removed, so
-        // here it finds a log that begins with one.
+        // The flag `cut` records a TRUNC, so that a start notices if the truncated transactions come back.
+        // But a standalone Java server goes on in the old epoch after a TRUNC, and begins a log for that.
+        // Those transactions are new, although they have the zxids of the truncated ones.
         if logs.iter().any(|log| found.hard_state.has_dropped(log.zxid)) {
             found.hard_state.cut = false;
         }
@@ -156,11 +147,10 @@ impl<D: Disk> Store<D> {
             log_volume::check(&self.disk, &self.layout)?;
         }
 
-        // `torn` is damage after the last record that was read. `asks_voters` below is true if the member has other voters.
         let end = if walked.torn.is_some() { NewestLogEnd::Torn } else { NewestLogEnd::Clean };
         let mut loaded = LoadedHistory { from, last, epoch_ends: &walked.epoch_ends, end };
-        // A *hole* is damage with intact records behind it. Only other voters can fill one, and a history that has all that the
-        // member acknowledged (`Intact`) needs none filled. The search for it reads the log again, so that condition comes last.
+        // Only other voters can fill a hole, and a history that has all that the member acknowledged
+        // (`Intact`) needs none filled. The search for it reads the log again, so that condition comes last.
         if end == NewestLogEnd::Torn
             && self.cfg.asks_voters
             && judge(&evidence, &loaded) != DataVerdict::Intact

@@ -20,8 +20,8 @@ use crate::store::Store;
 impl<D: Disk> Store<D> {
     /// Removes the file from the `dataDir` of a member that may have been in use, if the logs have their own directory.
     ///
-    /// The Java server and earlier releases then leave the file there for good. This step comes before a *recovery*, the load of
-    /// the files, can refuse the data, because a user may answer the refusal by deleting the data. The file would then let the
+    /// The Java server then leaves the file there for good. This step comes before a recovery can refuse the
+    /// data, because a user may answer the refusal by deleting the data. The file would then let the
     /// member vote as a new one.
     pub(crate) fn drop_stale_initialize(&self) -> Result<(), StoreError> {
         let Some(path) = self.initialize_in_data_dir()? else { return Ok(()) };
@@ -58,8 +58,9 @@ impl<D: Disk> Store<D> {
     }
 
     /// Moves the file to `dataLogDir`, and removes it if a history exists. `last` is where that history ends. Returns true if the directory is empty and the member
-    /// may not vote with an empty history. The file or `db.autocreate` allows such a vote, except during a *resync*: the member
-    /// has then moved its data away to get a leader's snapshot, so only a leader's history counts.
+    /// may not vote with an empty history. The file or `db.autocreate` allows such a vote, except during a
+    /// resync: the member has then moved its data away to get a leader's snapshot, so only a leader's history
+    /// counts.
     pub(crate) fn check_initialize(&mut self, has_resync: bool, last: Zxid) -> Result<bool, StoreError> {
         if let Some(path) = self.initialize_in_data_dir()? {
             // The new file comes first, so that a crash in between does not lose the permission.

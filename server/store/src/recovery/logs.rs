@@ -1,6 +1,6 @@
 //! Gives the logs a clean end after a start has accepted them.
 //!
-//! A start also accepts damage that its snapshot *covers*: the snapshot has those transactions. Two rules keep the repair of that
+//! A start also accepts damage if its snapshot has those transactions. Two rules keep the repair of that
 //! damage from doing harm, unless the disk is too full for them:
 //!
 //! - The log stays, even without records, because it keeps a start from reading the older logs, which may be damaged too.
@@ -114,7 +114,6 @@ impl<D: Disk> Store<D> {
     fn has_covered_behind_damage(&self, log: &Named, snapshot: Zxid) -> bool {
         let mut salvage = Salvage::new(&self.disk, vec![log.clone()], self.cfg.max_record);
         let records = std::iter::from_fn(|| salvage.next().ok().flatten());
-        // `skipped` counts the damaged bytes before a record, and is `None` if their number is unknown.
         records.take_while(|found| found.txn.zxid() <= snapshot).any(|found| found.skipped != Some(0))
     }
 

@@ -1,16 +1,6 @@
 //! Writes the verdict of a start into the hard state, and each later change of that verdict. So a restart alone cannot turn an
 //! unverified or diverged history into an intact one, except with `forceSync=no`, which keeps no hard state. Restored files do
 //! end a divergence.
-//!
-//! # Terms
-//!
-//! - The *hard state* is a small record of the member's epochs and of the last zxid that it has logged. Its *stage* says what the
-//!   member was doing. It is in two files, and each durable write raises its *generation*, so that the later file counts.
-//! - A history is *intact* if nothing contradicts it, and *unverified* if it loads but the member may have acknowledged more. It
-//!   has *diverged* if its tree has proved wrong, for example in a comparison with other members.
-//! - A *resync* moves all data away, so that the member gets a leader's snapshot. Until then the member is in the state
-//!   `AwaitsResync` if it knows what it has acknowledged, and votes only for a member that has as much. Otherwise it is `Blank`,
-//!   like any member that has no files and may not begin empty, and has nothing to vote with.
 
 use zk_jute::damage::{HistoryState, UnverifiedHistory};
 use zk_jute::{Epoch, Zxid};
@@ -45,13 +35,12 @@ impl<D: Disk> Store<D> {
         let mut hard_state = record.as_ref().map(|found| found.hard_state.clone()).unwrap_or_default();
 
         // What the member has recorded about its history does not hold for files that may be of another one.
-        // `record` is the valid hard state. With `forceSync=no` there never is one, so its absence means nothing.
+        // With `forceSync=no` there never is a valid hard state, so its absence means nothing.
         // A copy has brought its own records. It also stays one across restarts, when the stage is all that is left of the verdict.
         let is_doubted =
             unverified.is_some() && !record.as_ref().is_some_and(|found| describes_files(found, last));
         let may_be_another_history = is_doubted || (record.is_none() && self.cfg.force_sync);
         if may_be_another_history {
-            // `lineage` has the table of epochs and the fingerprints of snapshots. `cut` says that a TRUNC has cut the log.
             self.remove_markers(&[LINEAGE])?;
             hard_state.diverged = false;
             hard_state.cut = false;
@@ -101,7 +90,7 @@ impl<D: Disk> Store<D> {
         })?;
         if unverified.is_some() {
             // The marker file `clean` of an orderly stop does not describe these files. The hard state has the verdict instead.
-            self.legacy_markers.drop_clean(&self.disk, &self.layout)?;
+            self.history_markers.drop_clean(&self.disk, &self.layout)?;
         }
 
         // Report that a lost file of the hard state was written again. On a full disk it is still missing.

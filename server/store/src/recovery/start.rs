@@ -1,23 +1,16 @@
 //! The steps of a start, which reads back what is really on disk (upstream `FileTxnSnapLog.restore`, `QuorumPeer.loadDataBase`).
 //!
-//! A start, or *recovery*, first carries out what a marker file has made final, even if a crash has interrupted it: a resync, or
-//! the installation of a leader's snapshot. It also renames a snapshot that a user has put into a directory without a history.
-//! Then it has two phases:
+//! A start, or recovery, first carries out what a marker file has made final, even if a crash has interrupted
+//! it: a resync, or the installation of a leader's snapshot. It also renames a snapshot that a user has put
+//! into a directory without a history. Then it has two phases:
 //!
-//! 1. It reads the *history*, which is the newest usable snapshot and the logs after it, and asks [`super::judge`] for the
-//!    verdict. This phase changes no snapshot and no log, so that after a refusal a person or the operator finds the evidence.
+//! 1. It reads the history, which is the newest usable snapshot and the logs after it, and asks
+//!    [`super::judge`] for the verdict. This phase changes no snapshot and no log, so that after a refusal a
+//!    person or the operator finds the evidence.
 //! 2. It cuts the torn tail, removes leftovers, and writes the hard state and the epoch files.
 //!
 //! Nothing counts as logged before it was written and fsynced here: a killed process and a failed fsync both leave bytes in the
 //! page cache that a power cut would still take.
-//!
-//! # Terms
-//!
-//! - The *hard state* (`record` in the code) is a small record of the member's epochs and of the last zxid that it has logged.
-//! - The verdict is *intact*, *damaged* (a refusal), or *unverified*: the files load, but the member may have acknowledged more.
-//! - A *resync* moves all data into another directory, the *quarantine*, so that the member gets a leader's snapshot.
-//! - The marker file `clean` has the last zxid of an orderly stop.
-//! - The zxid 1/5 is transaction 5 of epoch 1.
 
 use std::time::{Duration, Instant};
 
@@ -203,7 +196,7 @@ impl<D: Disk> Store<D> {
         self.read_record();
         self.detach_copied_lineage();
         // Complete the installation of a leader's snapshot that a crash has interrupted. Then give a snapshot that a user has put
-        // here (a *download*) the name with its zxid.
+        // here (a download) the name with its zxid.
         let mut repairs = self.finish_install()?;
         repairs.extend(self.rename_download()?);
 
@@ -253,10 +246,9 @@ impl<D: Disk> Store<D> {
         let fence = self.read_fence()?;
         // Remember the marker files `committed` and `origin`, so that the running server can write them again if its check of its
         // own files finds them damaged. Then reserve the space in which a full disk can still take epoch files and marker files.
-        self.legacy_markers.read_texts(&self.disk, &self.layout);
+        self.history_markers.read_texts(&self.disk, &self.layout);
         self.ensure_reserve();
         log_volume::write_markers(&self.disk, &self.layout)?;
-        // `walked.tail` is the place of the last transaction on disk, whereas `history.tail` has the unapplied transactions.
         self.end = HistoryEnd::at(last_logged, history.walked.tail);
 
         Ok(Recovered {
@@ -322,7 +314,7 @@ impl<D: Disk> Store<D> {
 
     /// Carries out a resync that is due, and returns the one that is under way.
     fn prepare_directories(&mut self) -> Result<Option<ResyncMarker>, StoreError> {
-        // The file `initialize` lets a member vote with an empty history. Java servers and earlier releases can leave it behind.
+        // The file `initialize` lets a member vote with an empty history. A Java server can leave it behind.
         // It must go before any refusal, because a user may answer a refusal by deleting the data.
         self.drop_stale_initialize()?;
         let resync = self.quarantine_if_requested()?;
@@ -350,7 +342,6 @@ impl<D: Disk> Store<D> {
         for (dir, parent) in [snaps].into_iter().chain(logs) {
             self.disk.create_dir_all(dir).map_err(StoreError::io(dir, "create"))?;
             files::sync_dir(&self.disk, dir)?;
-            // `inherited` says how much of what earlier processes left this one has synced.
             if !self.inherited.has(Synced::Directories) {
                 files::sync_dir(&self.disk, parent)?;
             }

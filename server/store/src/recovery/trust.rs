@@ -1,11 +1,8 @@
 //! `zk-server trust`: a person overrules a refusal, and the member goes on with the intact beginning of its history.
 //!
 //! This may give up acknowledged writes. So the store copies the files to `kept-TIME` before it cuts any. Only then does it lower
-//! the *hard state*, the record of the member's epochs and of the last zxid that it has logged. So after a crash in between, the
-//! next start still refuses logs that fall short of that record.
-//!
-//! A *recovery* is the reading of the directory at a start. It *refuses* files that are damaged, or that lack what the member has
-//! logged. A *marker* is a small file that records one fact for the next recovery.
+//! the hard state. So after a crash in between, the next start still refuses logs that fall short of the hard
+//! state.
 
 use std::path::PathBuf;
 
@@ -69,7 +66,6 @@ impl<D: Disk> Store<D> {
         files::remove_durably(&self.disk, &self.layout.repair_tmp())?;
         self.undo_resync()?;
 
-        // The *evidence* is what the directory says beside snapshots and logs: the hard state, the epoch files and the markers.
         // `highest` is the highest zxid of a snapshot or of an intact record, also behind damage.
         let evidence = self.read_evidence()?;
         let highest = self.last_intact()?;
@@ -180,8 +176,7 @@ impl<D: Disk> Store<D> {
             let VisitedTxn::New(txn) = visited else { return Ok(()) };
             let zxid = txn.zxid();
             let is_first = after.is_none() && intact.end.is_none();
-            // Without a snapshot, the log must be the whole history. `begins_at` says that a start would accept it as such, for
-            // example by the marker `origin`.
+            // Without a snapshot, the log must be the whole history.
             let lacks_beginning = is_first && zxid != FIRST_OF_AN_ENSEMBLE && !self.begins_at(zxid)?;
             let lacks_epoch_end = epoch_ends.iter().any(|end| intact.last < *end && *end < zxid);
             if lacks_beginning || lacks_epoch_end {
@@ -206,7 +201,6 @@ impl<D: Disk> Store<D> {
 
     /// Returns true if `error` ends the intact history, and false if it says nothing about the data.
     fn is_damage(&self, error: &StoreError) -> bool {
-        // A read error is *lasting* if it has recurred in several attempts.
         error.may_be_damage() || self.health.is_lasting(error)
     }
 

@@ -43,7 +43,7 @@ pub(crate) fn damaged_copy<D: Disk>(disk: &D, layout: &Layout, first: Zxid) -> O
     let copy = if is_of_present_log {
         dir.join(format!("log.{:x}", first.0))
     } else {
-        // An earlier release kept the copy beside the logs.
+        // Stored data can have the copy beside the logs, as `damaged.ZXID`.
         layout.log_dir.join(format!("damaged.{:x}", first.0))
     };
     disk.exists(&copy).ok()?.then_some(copy)

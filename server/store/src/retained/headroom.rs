@@ -1,8 +1,7 @@
 //! Removes files from a quarantine if the member's new history does not fit beside them.
 //!
-//! A *quarantine* is the directory into which a member moves its data in a *resync*, before it takes a leader's snapshot. The files
-//! that may go are called *spare*. If a leader has had all transactions of the quarantine, its *manifest*, a file that describes
-//! it, says that it is not the *only copy* of a write, and all its snapshots and logs are spare.
+//! The files that may go are called *spare*. If a leader has had all transactions of the quarantine, its
+//! manifest says that it is no only copy, and all its snapshots and logs are spare.
 //! Otherwise the newest intact snapshot and the logs after it stay, so that the last state can still be loaded.
 //!
 //! A `kept-*` directory has a history that the ensemble has gone on without. Only a user deletes from it, so it has no spare

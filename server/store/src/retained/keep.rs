@@ -1,16 +1,14 @@
 //! Copies a history, or the end of a log, that a leader lacks.
 //! The original does not change before the copy is complete and durable.
 //!
-//! Each copy is a directory beside `version-2`, with a *manifest* that says what it has:
+//! Each copy is a directory beside `version-2`, with a manifest that says what it has:
 //!
 //! - `kept-*` has a history, which is the snapshots and logs, that the leader never had.
-//! - A *quarantine*, `quarantine-*`, has a history that was *outvoted*: a quorum built another tree from the same transactions. A
-//!   resync makes quarantines too, in `quarantine.rs`.
-//! - A *cut*, `cut-ZXID`, has the transactions that a TRUNC removes from the log.
+//! - `quarantine-*` has a history that was outvoted. A resync makes quarantines too, in `quarantine.rs`.
+//! - A cut, `cut-ZXID`, has the transactions that a TRUNC removes from the log.
 //!
-//! `keep_history` and `keep_outvoted` begin with `roll`, which syncs and closes the log, so that the files have all that was
-//! appended. If a copy fails, `fail_on_error` takes the store out of use, so that nothing removes the original. `health.ready()`
-//! fails then.
+//! `keep_history` and `keep_outvoted` first sync and close the log, so that the files have all that was
+//! appended. If a copy fails, the store goes out of use, so that nothing removes the original.
 
 use std::path::{Path, PathBuf};
 

@@ -1,11 +1,5 @@
-//! Lists and deletes retained data, also in the forms of earlier releases. These functions may run on any thread, and beside a
-//! server.
-//!
-//! *Retained data* is files that a member no longer uses and keeps, as a rule in a directory beside `version-2`. A *manifest* in
-//! that directory says what they are. A *resync* moves all data into such a directory, a *quarantine*, and takes a leader's
-//! snapshot.
-//!
-//! The line with `mutate!` injects a bug for the simulator to find, and does nothing in a release.
+//! Lists and deletes retained data, also where it is stored as single files such as `cut.*` and `damaged.*`.
+//! These functions may run on any thread, and beside a server.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -25,7 +19,7 @@ use crate::names::{CUT, DAMAGED, KEPT, Layout, QUARANTINE, is_leftover};
 pub enum RetainedKind {
     /// A history that the ensemble went on without.
     Kept,
-    /// The data before a resync.
+    /// The data before a resync, or data that a quorum has outvoted.
     Quarantine,
     /// The end of a log that a leader lacked.
     Cut,
@@ -33,13 +27,16 @@ pub enum RetainedKind {
     Other,
 }
 
-/// The directories of one name in `dataDir` and `dataLogDir`, or one file.
+/// *Retained data*: files that a member no longer uses and keeps, as a rule in a directory beside
+/// `version-2`. One value stands for the directories of one name in `dataDir` and `dataLogDir`, or for one
+/// file.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct RetainedData {
     pub name: String,
     pub kind: RetainedKind,
     pub reason: String,
-    /// It may be the only copy of a write, so only a person may delete it. `discard` leaves that check to its callers.
+    /// It is an *only copy*: it may have a write that no other member has, so only a person may delete it.
+    /// `discard` leaves that check to its callers.
     pub only_copy: bool,
     pub paths: Vec<PathBuf>,
     pub(crate) manifest: Option<RetainedManifest>,

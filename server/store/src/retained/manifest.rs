@@ -1,11 +1,11 @@
-//! *Retained data* is files that a member no longer uses, in a directory beside `version-2`. They have the names that they had
-//! there, and a *manifest* says what they are.
+//! The manifest of a directory of retained data. The files there have the names that they had in `version-2`.
 //!
-//! A *history* is a member's snapshots and logs. With `dataLogDir`, a retained one has two directories of one name, and the one
-//! in `dataDir` has the manifest. Names begin with `kept-` or `quarantine-` because released servers find the directories by
-//! that, but the manifest decides whether one may be the *only copy* of a write. Only a person deletes an only copy. A directory
-//! without a manifest counts as one, so a failure to write the manifest loses no data. The exception is `damaged-*`, the copy of
-//! a log that a repair has replaced, whose transactions the member's history has.
+//! With `dataLogDir`, a retained history has two directories of one name, and the one in `dataDir` has the
+//! manifest. Names begin with `kept-` or `quarantine-` because 0.4.0 finds the directories by that, but the
+//! manifest decides whether one may be the only copy of a write. Only a person deletes an only copy. A
+//! directory without a manifest counts as one, so a failure to write the manifest loses no data. The
+//! exception is `damaged-*`, the copy of a log that a repair has replaced, whose transactions the member's
+//! history has.
 
 use std::path::{Path, PathBuf};
 
@@ -17,6 +17,7 @@ use crate::error::StoreError;
 use crate::files;
 use crate::names::{KEEPING, MANIFEST, parse_hex};
 
+/// The *manifest*: the file in a directory of retained data that says what the directory has.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) struct RetainedManifest {
     /// The name of the directory. If a user renames it to `version-2`, the manifest stays inside, and may later end up in a

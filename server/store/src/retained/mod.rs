@@ -1,4 +1,4 @@
-//! *Retained data*: files that a member no longer uses, and keeps in a directory beside `version-2`.
+//! The directories of [retained data](list::RetainedData).
 //!
 //! | directory         | content                                     | made by                    |
 //! |-------------------|---------------------------------------------|----------------------------|
@@ -10,12 +10,11 @@
 //! If `version-2` is a link or a mount point, quarantines and kept histories are inside it, so that they stay on its disk
 //! (`relocate.rs`).
 //!
-//! In a *resync*, a member moves its data away and takes a leader's snapshot. Data is *outvoted* if a quorum has built another tree
-//! from the same transactions.
+//! Data is *outvoted* if a quorum has built another tree from the same transactions.
 //!
-//! Such a directory may be the *only copy* of a write. Only a user can tell whether that is needed, so the server never deletes an
-//! only copy. But if space is short, it may reduce a quarantine to its last state (`headroom.rs`). It may delete a directory that
-//! is known to be no only copy.
+//! A retained directory may be the only copy of a write. Only a user can tell whether that is needed, so the
+//! server never deletes an only copy. But if space is short, it may reduce a quarantine to its last state
+//! (`headroom.rs`). It may delete a directory that is known to be no only copy.
 
 pub(crate) mod damaged;
 pub(crate) mod headroom;

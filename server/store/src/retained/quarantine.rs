@@ -1,5 +1,5 @@
-//! The first half of a *resync*: moves all data of a member into a *quarantine*, so that it starts again without a history and
-//! gets a leader's snapshot.
+//! The first half of a resync: moves all data of a member into a quarantine, so that it starts again without
+//! a history and gets a leader's snapshot.
 //!
 //! The steps:
 //! 1. The marker file `resync` is written durably beside `myid`. This is the commit point: until then no data has moved. The
@@ -7,8 +7,8 @@
 //! 2. `version-2` is renamed to `quarantine-TIME` beside it. At any moment one of the two names has all the old data.
 //!    A link or a mount point keeps its name, and its files move into a quarantine inside it ([`super::relocate`]).
 //! 3. A new `version-2` gets the epochs of the old one, because promises to leaders outlive the data. It also gets a hard state
-//!    with the position that the member has acknowledged, if that is known exactly. The member then *requires* that position: it
-//!    votes only for a member that has at least as much.
+//!    with the position that the member has acknowledged, if that is known exactly. The member then requires
+//!    that position: it votes only for a member that has at least as much.
 //! 4. If the member was fenced, the fence is removed: the data that it kept out of the ensemble is in the quarantine.
 //! 5. The marker file records that the data has been moved.
 //! 6. If `myid` names another member, the directory becomes this one's: the configurations of the other member go into the
@@ -19,18 +19,6 @@
 //!
 //! A member *gives up* its data if a user has chosen the data of another member, or if a quorum serves in an older epoch. It uses the same marker file, but the directory is
 //! called `kept-TIME`. It skips step 3, and removes the marker file at the end.
-//!
-//! # Terms
-//!
-//! - A *recovery* is a load of the files, at a start or later.
-//! - A *position* is a current epoch and a last zxid, which elections compare. The zxid 1/3 is transaction 3 of epoch 1.
-//! - The *hard state* is a small record of the member's epochs and of the last zxid that it has logged. Its *stage* says what the
-//!   member was doing. In the stage `AwaitsResync`, it has the required position.
-//! - A *fence* is a marker file with which an operator keeps a member from taking part.
-//! - A *damaged* member is one whose files a recovery has refused. `health.ready()` then fails, but `ready_for_markers()` does
-//!   not: the member can still record what is to become of its data.
-//! - The *reserve* is a file that only takes space. On a full disk, `write_reserved` gives it up to write a small file.
-//! - The *manifest* of a quarantine is a file that says what the directory has.
 
 use std::path::Path;
 
@@ -67,7 +55,7 @@ pub struct ResyncMarker {
     /// Id of the member that requested it, if known. Only that member may take over a directory with another `myid`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) member: Option<i64>,
-    /// The last transaction of the old data. Earlier releases leave it out.
+    /// The last transaction of the old data. A stored marker may lack it.
     #[serde(default)]
     pub(super) last: i64,
     /// The tree of the old data was found wrong, as a rule in a comparison with other members. It may still be the right one, so
@@ -167,15 +155,14 @@ impl<D: Disk> Store<D> {
         };
         // Only the position and the stage change. Until the data is quarantined, a recovery needs the other fields of the hard
         // state to find the damage again.
-        // `damaged.required()` is the hard state that the member keeps until it has a history again. The member has no position
-        // to require if that is lost, or if the caller names none and its own is only a lower bound.
+        // The member has no position to require if its hard state is lost, or if the caller names none and
+        // its own is only a lower bound.
         let Some(mut hard_state) = damaged.required() else { return Ok(()) };
         let Some((epoch, zxid)) = required.or(damaged.damage().last_acked.exact()) else { return Ok(()) };
 
         // B has acknowledged at least 1/2, and learns that C has 1/3. B requires 1/3, which its own logs may never have had.
         let is_of_another_voter = epoch < hard_state.current || zxid > hard_state.durable;
         if is_of_another_voter {
-            // `required_epoch` is the epoch of the required position, but never one that this member has not entered.
             hard_state.required_epoch = Some(epoch.min(hard_state.current));
         }
         hard_state.stage = HardStateStage::AwaitsResync;

@@ -1,15 +1,11 @@
-//! In a *resync*, a member moves its data into another directory, the *quarantine*, and waits for a leader's snapshot. At first the
-//! quarantine counts as an *only copy*: it may have a write that no other member has, so the server does not delete it. This
+//! At first the quarantine of a resync counts as an only copy, so the server does not delete it. This
 //! module has what becomes of it:
 //!
 //! - The leader has all its transactions: as a rule it is no longer an only copy, and may go ([`Store::review_quarantine`]).
 //! - The leader lacks a commit: it becomes a `kept-*` directory, which only a user deletes ([`Store::keep_quarantine`]).
-//! - No leader brings data: the member takes the files back ([`Store::take_back`]) for a *log repair*, in which it fetches the
-//!   missing transactions from other members.
+//! - No leader brings data: the member takes the files back ([`Store::take_back`]) for a log repair.
 //!
-//! The *hard state* is a small record of the member's epochs and of its last logged and committed zxids. The *manifest* of a
-//! quarantine is a file that says what the directory has. The *marker file* `resync` names the quarantine, and exists while the
-//! resync is under way.
+//! The marker file `resync` names the quarantine, and exists while the resync is under way.
 
 use std::path::{Path, PathBuf};
 
@@ -52,7 +48,7 @@ impl<D: Disk> Store<D> {
         // `point` adds to a zxid the time at which its epoch began, which tells histories with the same zxids apart.
         let epochs = lineage::read(&self.disk, &old).epochs;
         // The member may have logged more after it wrote the marker file. `resync.last` is 0 if the old data had no intact
-        // transaction, or if an earlier release wrote that file.
+        // transaction, or if the stored marker lacks that field.
         let last = if resync.last > 0 { hard_state.durable.max(Zxid(resync.last)) } else { Zxid::ZERO };
         QuarantinedData {
             committed: epochs.point(hard_state.committed),
@@ -134,8 +130,8 @@ impl<D: Disk> Store<D> {
         if resync.diverged {
             return Ok(());
         }
-        // An earlier release kept truncated transactions in files beside the logs, so those have moved into the quarantine too.
-        // `classify` knows such retained files by their names. If they cannot be listed, the quarantine stays an only copy.
+        // Stored data can have truncated transactions in files `cut.*` beside the logs, so those have moved
+        // into the quarantine too. If they cannot be listed, the quarantine stays an only copy.
         let Ok(names) = self.disk.list(&old.log_dir) else { return Ok(()) };
         if names.iter().any(|name| classify(name).is_some_and(|class| class.only_copy)) {
             return Ok(());

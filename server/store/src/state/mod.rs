@@ -4,14 +4,14 @@ mod beginning;
 mod end;
 mod epochs;
 mod health;
+mod history_markers;
 mod inherited;
-mod legacy_markers;
 mod snapshots;
 
 pub(crate) use beginning::HistoryBeginning;
 pub(crate) use end::HistoryEnd;
 pub(crate) use epochs::Epochs;
 pub(crate) use health::Health;
+pub(crate) use history_markers::HistoryMarkers;
 pub(crate) use inherited::{Inherited, Synced};
-pub(crate) use legacy_markers::LegacyMarkers;
 pub(crate) use snapshots::KnownSnapshots;

@@ -42,7 +42,7 @@ fn a_log_that_ends_before_its_hard_state_is_refused_and_nothing_is_cut() {
         let refusal = refused(&disk).to_string();
         assert!(refusal.contains("this member has logged 0x100000006"), "{refusal}");
         forget_hard_state(&disk);
-        assert!(recovered(&disk).1.last_logged < zxid(1, 6), "the remedy of earlier releases works");
+        assert!(recovered(&disk).1.last_logged < zxid(1, 6), "only the hard state shows the loss");
     }
 }
 

@@ -41,7 +41,7 @@ fn may_vote(disk: &MemDisk) -> bool {
     !recovered_with(disk, split()).1.history.is_missing()
 }
 
-/// A member with data, and with the file that the Java server or an earlier release has ignored.
+/// A member with data, and with the file that the Java server has ignored.
 fn used_with_stale_marker() -> MemDisk {
     let disk = MemDisk::new();
     let (mut store, _) = recovered_with(&disk, StoreConfig { autocreate: true, ..split() });

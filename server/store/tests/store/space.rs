@@ -42,7 +42,7 @@ fn a_log_gives_back_its_padding_at_a_roll_at_a_stop_and_at_the_next_start() {
     store.write_clean_marker(zxid(1, 5)).expect("marker");
     assert_eq!([padding(&disk, "log.100000001"), padding(&disk, "log.100000004")], [0, 0]);
 
-    // An earlier release left the padding of a log that the start does not read. A crash left that of the last one.
+    // Stored data can have padding in a log that the start does not read. A crash left that of the last one.
     write(&disk, "log.100000001", &[read(&disk, "log.100000001"), vec![0; 200_000]].concat());
     log(&mut store, 1, 6..=6);
     snapshot(&mut store, zxid(1, 5));

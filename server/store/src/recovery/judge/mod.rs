@@ -1,22 +1,19 @@
 //! The verdict of a start: do the files of a member still have every transaction that it has acknowledged? No I/O.
 //!
-//! The *store* is this crate, which owns those files. A *history* is a snapshot and the logged transactions after it.
-//! The *core* is the crate with the protocol, which calls the store and talks to the other members.
-//!
 //! # The safety rule
 //!
 //! **A member must never vote as if its log were intact while it lacks a transaction that it has acknowledged.** ZAB is safe
-//! because each commit is on a quorum, and each voter supports only a candidate for leader whose *position* is at least its own.
-//! A position is the current epoch and the last zxid. A voter that forgets an acknowledgement breaks that argument. With the
-//! voters A, B and C, where 1/5 is transaction 5 of epoch 1:
+//! because each commit is on a quorum, and each voter supports only a candidate for leader whose position is
+//! at least its own. A voter that forgets an acknowledgement breaks that argument. With the voters A, B and
+//! C:
 //!
 //! 1. Leader A proposes 1/5. A and B log it, so A commits it and answers the client. C lags at 1/4.
 //! 2. B is killed, and its disk damages the record of 1/5. A fails too.
 //! 3. B starts. The damage looks like a write that a crash has torn, so B cuts it, and its log ends at 1/4.
 //! 4. B and C elect a leader at 1/4. When A returns, that leader truncates 1/5: a committed write is lost.
 //!
-//! The log alone cannot show in step 3 that 1/5 was ever complete. So the store keeps a *hard state* ([`HardState`]): a small
-//! record with the epochs and the last logged zxid (`durable`), which it updates between the log's fsync and the ACK. B's hard
+//! The log alone cannot show in step 3 that 1/5 was ever complete. So the store keeps a [`HardState`] with
+//! the last logged zxid (`durable`), which it updates between the log's fsync and the ACK. B's hard
 //! state says 1/5 and its log ends at 1/4, so B is damaged and does not vote with that log.
 //!
 //! **The rule holds only as far as the hard state reaches.** A power cut can set the hard state back by a second. An fsynced
@@ -26,13 +23,15 @@
 //!
 //! # The evidence
 //!
-//! - The hard state is in two files. The *first copy*, `promises`, gets each zxid without an fsync of its own, which would double
-//!   the latency of a write. A kill takes nothing from it, and a thread syncs it each second. That thread also repeats it in the
-//!   *second copy*, `promises-copy`. This *mirror* lags by up to a second.
-//! - The hard state has a *stage*, which says what the member was doing. It is `Running`, `Stopped` after an orderly stop,
-//!   `Unverified` after that verdict, or `AwaitsResync` once a resync or a log repair (see below) has stored the position that
-//!   the member has acknowledged.
-//! - An orderly stop writes its last zxid into the marker file `clean`. Earlier releases and `forceSync=no` leave only that.
+//! - The hard state is in two files. The first copy, `promises`, gets each zxid without an fsync of its own,
+//!   which would double the latency of a write. A kill takes nothing from it, and a thread syncs it each
+//!   second. That thread also repeats it in the second copy, `promises-copy`. This mirror lags by up to a
+//!   second.
+//! - The hard state has a stage, which says what the member was doing. It is `Running`, `Stopped` after an
+//!   orderly stop, `Unverified` after that verdict, or `AwaitsResync` once a resync or a log repair has
+//!   stored the position that the member has acknowledged.
+//! - An orderly stop writes its last zxid into the marker file `clean`. `forceSync=no` leaves only that, and
+//!   so does stored data from before the hard state.
 //! - *Signs of a restore* suggest that a person has put older files here on purpose: file times, a
 //!   `clean` that is ahead of the hard state, or a *copied* hard state (`is_copied`). The hard state records the identity of its
 //!   own file, such as the inode, and a copy usually shows by having another one. The signs are guesses, so **they never make the
@@ -43,10 +42,10 @@
 //! - *Intact*: nothing contradicts the files, so the start goes on. The member votes with them, except in case 1.
 //! - *Unverified*: the files load, but the member may have acknowledged more. It asks the other voters for their positions
 //!   before it votes.
-//! - *Damaged*: the start refuses the files. There are three remedies. A *log repair* fetches the missing transactions from other
-//!   members. A *resync* moves the files into another directory, the *quarantine*, and takes a leader's snapshot. With
-//!   `zk-server trust`, a person accepts the loss. Meanwhile the member *requires* a position: it supports only a candidate
-//!   that has it. That is its own acknowledged position or, if that is uncertain, the highest one that another voter reports.
+//! - *Damaged*: the start refuses the files. There are three remedies: a log repair, a resync, and
+//!   `zk-server trust`, with which a person accepts the loss. Meanwhile the member requires a position: it
+//!   supports only a candidate that has it. That is its own acknowledged position or, if that is uncertain,
+//!   the highest one that another voter reports.
 //!
 //! # The cases
 //!
@@ -54,8 +53,8 @@
 //! A server that does not update it, such as a Java server, has then used the directory since. Such a hard state is *void*, and
 //! counts as absent.
 //!
-//! Case 2 is about content. Members compare their data trees by *digests*, the checksums of the whole tree that ZooKeeper logs
-//! with each change. A member has *lost the comparison* if its tree differed from theirs at the same zxid, and the core has
+//! Case 2 is about content. Members compare their data trees by their digests. A member has *lost the
+//! comparison* if its tree differed from theirs at the same zxid, and the core has
 //! found it to be the wrong one, usually because a quorum agrees on the other tree.
 //!
 //! The first row that applies decides, except that case 10 precedes case 2. The last two columns have the verdict without and with signs of a restore. A sign counts
@@ -92,8 +91,6 @@
 //! "Unverified" becomes "damaged" in two situations. One is a log with intact records behind its damage ([`NewestLogEnd::Holed`]),
 //! which a load would cut. The other is left to the caller, [`crate::Store::accept`]: a server without other voters cannot ask
 //! for their positions, so it refuses an unverified history until a person trusts it.
-//!
-//! The lines with `mutants::is_active` inject bugs for the simulator to find, and do nothing in a release.
 
 use zk_jute::damage::{LastAcked, LogPosition, UnverifiedHistory};
 use zk_jute::{Epoch, Zxid};
@@ -149,7 +146,7 @@ pub(crate) struct LoadedHistory<'a> {
 
 impl LoadedHistory<'_> {
     /// Returns what this history lacks of one that was logged up to `durable`, with these ends of epochs (cases 3 and 4). A start
-    /// asks this, and so does the *scrub*, which rereads the files of a running member.
+    /// asks this, and so does the scrub.
     pub(crate) fn shortfall(&self, durable: Zxid, recorded_ends: &[Zxid]) -> Option<DataFault> {
         // The first transaction of an epoch may follow any other. If the logs go from 1/1 to 2/1, only the hard state shows
         // that epoch 1 ended at 1/2.
@@ -219,6 +216,7 @@ pub(crate) enum DataFault {
     Unrecorded,
 }
 
+/// What a start makes of the files. The header of this module has the cases.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum DataVerdict {
     Intact,
@@ -241,7 +239,7 @@ pub(crate) fn judge(evidence: &DirectoryEvidence, loaded: &LoadedHistory<'_>) ->
         Some(found) => evidence.check_with_hard_state(&found, loaded),
         None => evidence.check_without_hard_state(loaded.last),
     };
-    // Without a finding, a log that is reported as `Torn` may still have a *hole*, damage with intact records behind it. The
+    // Without a finding, a log that is reported as `Torn` may still have a hole (`Holed`). The
     // caller does not look for one, because it is no fault then. The history reaches the recorded zxid before the hole, so the
     // records behind it count as never acknowledged: a power cut can keep a later unsynced write and lose an earlier one.
     // Such a lost write leaves sectors of zeros within the last 16 MiB, the most that the store appends without an fsync
@@ -270,7 +268,7 @@ impl DirectoryEvidence {
     /// Returns the hard state that applies to a history that ends at `last`, with its epochs raised where the epoch files may
     /// safely raise them. Returns `None` if there is no hard state, or if it is void.
     ///
-    /// A Java server or an earlier release may have used the directory since. It does not update the hard state, which is then
+    /// A Java server may have used the directory since. It does not update the hard state, which is then
     /// void: it describes an earlier history.
     pub(crate) fn valid_hard_state(&self, last: Zxid) -> Option<LatestHardState> {
         let RecordedState::Found(mut found) = self.record.clone() else { return None };
@@ -405,8 +403,7 @@ impl DirectoryEvidence {
         }
 
         // Case 8. The mirror lacks up to a second, and a log can lose its end without a trace. A power cut can tear the first
-        // copy, but within one boot its loss is damage, which may have hit the log too. `is_first` says which copy `found` is
-        // from, and `lost` names the other one if that is damaged or missing.
+        // copy, but within one boot its loss is damage, which may have hit the log too.
         let has_only_mirror = !found.is_first && found.lost.is_some();
         let was_killed = hard_state.stage == HardStateStage::Running && self.is_same_boot;
         // A server without other voters cannot ask for that second, so it refuses only a log with signs of damage.

@@ -167,7 +167,7 @@ pub(crate) fn remove(disk: &MemDisk, name: &str) {
     disk.sync_dir(&path("")).expect("sync the directory");
 }
 
-/// Makes it the directory of a Java server or of an earlier release.
+/// Makes it a directory without a hard state, as a Java server leaves it.
 pub(crate) fn forget_hard_state(disk: &MemDisk) {
     remove(disk, "promises");
     remove(disk, "promises-copy");

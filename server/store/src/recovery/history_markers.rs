@@ -1,6 +1,6 @@
-//! Reads and renews three marker files. They predate the *hard state*, the record in which a member keeps its epochs and its last
-//! logged and committed zxids. Earlier releases and `forceSync=no` keep no hard state, and leave only these. This
-//! release writes them with or without a hard state.
+//! Reads and renews three marker files that say where the history begins and ends. With `forceSync=no` there
+//! is no hard state, and these are all that a start has. The same holds for a directory that was stored
+//! before commit ad0239a. The store writes them with or without a hard state.
 //!
 //! - `clean` has the last zxid of an orderly stop. With `forceSync=no`, it also takes the zxid that a history must reach after
 //!   `check_nothing_lost` has refused it. A start does not take a history that ends earlier for intact.
@@ -24,7 +24,6 @@ impl<D: Disk> Store<D> {
     /// Refuses a history that ends before a transaction that this process has made durable. With it, the member could
     /// help to elect a leader that lacks acknowledged writes.
     pub(crate) fn check_nothing_lost(&mut self, last_logged: Zxid) -> Result<(), StoreError> {
-        // `last_logged` is what a load has just found in the files. `durable` is what this process remembers to have synced.
         let durable = self.end.durable();
         if last_logged >= durable {
             return Ok(());
@@ -46,7 +45,7 @@ impl<D: Disk> Store<D> {
         &mut self,
         repairs: &mut Vec<Repair>,
     ) -> Result<Option<Zxid>, StoreError> {
-        Ok(match self.legacy_markers.read_clean(&self.disk, &self.layout)? {
+        Ok(match self.history_markers.read_clean(&self.disk, &self.layout)? {
             MarkerContent::Absent => None,
             MarkerContent::At(zxid) => Some(zxid),
             MarkerContent::Unreadable { path, content } => {
@@ -68,8 +67,7 @@ impl<D: Disk> Store<D> {
         }
 
         let mut renewed = Vec::new();
-        // `expected` is what the files had when the store last read or wrote them.
-        for (name, text) in self.legacy_markers.expected() {
+        for (name, text) in self.history_markers.expected() {
             let path = self.layout.in_snap_dir(name);
             if files::read_small(&self.disk, &path).ok().flatten().as_ref() != Some(&text) {
                 self.write_marker(&path, &text)?;

@@ -1,4 +1,5 @@
-//! Which of the marker files `clean`, `committed` and `origin` should be on disk. `recovery/legacy_markers.rs` explains them.
+//! Which of the marker files `clean`, `committed` and `origin` should be on disk.
+//! `recovery/history_markers.rs` explains them.
 
 use std::collections::BTreeMap;
 
@@ -8,14 +9,14 @@ use crate::files::{self, MarkerContent};
 use crate::names::{CLEAN, COMMITTED, Layout, ORIGIN};
 
 #[derive(Debug, Default)]
-pub(crate) struct LegacyMarkers {
+pub(crate) struct HistoryMarkers {
     /// The marker file `clean` may be on disk, and must go before anything changes.
     is_clean: bool,
     /// The content of the other two, as this process has read or written them.
     texts: BTreeMap<&'static str, String>,
 }
 
-impl LegacyMarkers {
+impl HistoryMarkers {
     pub(crate) fn read_clean(
         &mut self,
         disk: &impl Disk,
@@ -58,6 +59,7 @@ impl LegacyMarkers {
         self.texts.remove(name);
     }
 
+    /// What `committed` and `origin` had when the store last read or wrote them.
     pub(crate) fn expected(&self) -> BTreeMap<&'static str, String> {
         self.texts.clone()
     }
