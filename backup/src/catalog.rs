@@ -94,7 +94,7 @@ impl BackupFolder {
     }
 }
 
-/// A folder that is a backup, or was one.
+/// A folder that is a *backup*, or was one. It has a snapshot, a manifest that describes it, and segments.
 #[derive(Clone, Debug)]
 pub(crate) struct Backup {
     pub(crate) name: FolderName,
@@ -213,7 +213,7 @@ impl Backup {
     }
 }
 
-/// All folders of an ensemble.
+/// The *catalog*: all folders of an ensemble in the store.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Catalog {
     /// The oldest first.
@@ -291,6 +291,9 @@ impl Catalog {
         catalog
     }
 
+    /// The *head*: the newest backup, and the only one that grows. It has *ended* if the members'
+    /// transactions cannot continue it, for example because no member has the next one any more. The next
+    /// backup then begins a new history.
     pub(crate) fn head(&self) -> Option<&Backup> {
         self.backups.last()
     }

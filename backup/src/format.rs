@@ -65,7 +65,8 @@ impl TryFrom<String> for FolderName {
 /// The place of a backup among all of its ensemble.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct BackupRank {
-    /// It grows when a backup does not continue the one before it.
+    /// A *history* is a run of backups that continue each other. This number grows when a backup does not
+    /// continue the one before it.
     pub(crate) history: u64,
     /// It grows with each backup. Two agents may give one number to two backups.
     pub(crate) number: u64,
@@ -98,7 +99,9 @@ pub(crate) enum BackupFile {
     Index(BackupRank, FolderName),
     Restore(u16),
     Snapshot(Zxid),
+    /// A *segment*: a log file with the transactions from this zxid on.
     Segment(Zxid),
+    /// A *link*: an empty object that names the zxid before a segment that begins an epoch.
     Link(Zxid, Zxid),
     End(EndMarker),
     Hold(EndMarker),

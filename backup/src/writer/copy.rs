@@ -1,28 +1,14 @@
-//! One copy: appends the members' new transactions to the newest backup, the *head*.
+//! One copy: appends the members' new transactions to the head.
 //!
 //! 1. The writer scans the store for the head and its last transaction, because another agent may have written meanwhile.
 //! 2. It fetches what the members have after that transaction, with proof that it is of the same history (`source`).
 //! 3. It stores that as a segment. Where two agents write the same segment, the stored one counts.
 //! 4. It writes an end marker, which says up to which time the backup has every acknowledged write. The marker also moves on
-//!    in a *quiet time*, in which the leader commits no transaction, so that such a time can be restored too.
+//!    in a quiet time, in which the leader commits no transaction, so that such a time can be restored too.
 //!
 //! The kind of an error decides what follows. After `Failed` or `Unreachable`, the next copy tries again. `Broken` and
 //! `Unreadable` end the head: the writer's other task, maintenance, begins a new history with a snapshot, unless a later copy
 //! catches up first.
-//!
-//! # Terms
-//!
-//! - The *store* is the object store, and the *catalog* lists the backups in it. A *history* is a run of backups that continue each
-//!   other. Several *agents*, the processes in which writers run, may write at once.
-//! - A backup has a snapshot and *segments*, which are log files. Its *tail* is its last stored transaction. Transactions that are
-//!   fetched and not stored yet are *pending*.
-//! - A *view* is the result of one poll of the members: their zxids and digests, and the leader's clock.
-//! - A member's transactions are `Proven` if its log has the writer's last transaction right before them. They are `Unproven` if
-//!   its log no longer shows that, and the member has `Diverged` if it has another transaction with that zxid.
-//! - The zxid 1/9 is transaction 9 of epoch 1.
-//! - Times are by the leader's clock. `STEP_BACK_MAX` is how far the clocks of two leaders may differ.
-//!
-//! The lines with `Mutant` inject bugs for the simulation to find, and do nothing in a release.
 
 use std::time::Duration;
 
@@ -88,7 +74,7 @@ impl<S: Store, M: Members, C: Clock> Writer<S, M, C> {
             }
             Ok(CopyOutcome::Ended(_)) => {
                 self.known.lock().has_head_ended = true;
-                // `source` is the member whose log the writer follows between two copies. There is no head to append that log to.
+                // There is no head to which the writer could append the log of its source.
                 progress.source = None;
             }
             Err(_) => {}
@@ -172,8 +158,8 @@ impl<S: Store, M: Members, C: Clock> Writer<S, M, C> {
             return Err(BackupError::Broken(head.damage().unwrap_or_default()));
         }
 
-        // The *index object* of a backup is an empty object outside its folder. If the folder is deleted, the index object still
-        // shows that the backup existed.
+        // The index object of a backup is an empty object outside its folder. If the folder is deleted, the
+        // index object still shows that the backup existed.
         if head.indexed.is_none() {
             self.archive.write_index(head).await?;
         }

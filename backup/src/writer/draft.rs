@@ -1,19 +1,9 @@
 //! Begins a new backup: uploads a snapshot, verifies it, and links it to the backup before it.
 //!
-//! A *draft* is a folder with a snapshot and no manifest. No restore uses it. The writer adds the manifest only after it has read
+//! A [`Draft`] has no manifest, so no restore uses it. The writer adds the manifest only after it has read
 //! the snapshot back from the store, and a replay from it has given the digests of most members that it could be compared with.
 //! The new backup joins the present history only if the last backup has reached the snapshot. If the last backup has ended, it
 //! begins a new history.
-//!
-//! # Terms
-//!
-//! - The *store* is the object store, and the *catalog* lists the backups in it. A backup's *manifest* is the object that describes
-//!   it. Several *agents*, the processes that write backups, may run at once.
-//! - A *copy* appends the members' new transactions to the newest backup, the *head*. The head has *ended* if they cannot continue
-//!   it, for example because no member has its next transaction any more.
-//! - A *history* is a run of backups that continue each other. The zxid 1/9 is transaction 9 of epoch 1.
-//! - A *view* is one poll of the members. A *stamp* identifies a transaction beyond its zxid, which another history may reuse.
-//! - Times are by the leader's clock. `STEP_BACK_MAX` is how far the clocks of two leaders may differ.
 
 use std::time::Duration;
 

@@ -1,12 +1,4 @@
 //! What the two tasks of a writer know about the backups, and the status that follows from it. All of it is only in memory.
-//!
-//! # Terms
-//!
-//! - A *writer* backs up one ensemble to an object store, the *store*. It runs in a process called an *agent*.
-//! - The *catalog* is its list of the backups. Their *rank* orders them, and the newest is the *head*. A *history* is a run of
-//!   backups that continue each other.
-//! - A *copy* appends the members' new transactions to the head.
-//! - A *check* replays one backup. A *drill* is a user's request to check all of them.
 
 use std::time::Duration;
 

@@ -1,8 +1,9 @@
-//! Collects new transactions in memory as the members commit them. They are *pending* until the next *copy*, the periodic run that
-//! appends them to the newest backup. So a final copy can store them even if the members have stopped by then.
+//! Collects new transactions in memory as the members commit them. They are pending until the next copy
+//! appends them to the head. So a final copy can store them even if the members have stopped by then.
 //!
-//! The listener asks one member, the *source*. It writes nothing, and takes only transactions that are *proven* to continue the
-//! backup: the source's log has the writer's last transaction right before them. It leaves every other case to a copy.
+//! The listener asks one member, the *source*. It writes nothing, and takes only transactions that are proven
+//! to continue the backup: the source's log has the writer's last transaction right before them. It leaves
+//! every other case to a copy.
 
 use std::time::Duration;
 
@@ -115,8 +116,8 @@ impl<S: Store, M: Members, C: Clock> Writer<S, M, C> {
         // The latest time up to which the backup claims to be complete. A much older transaction shows a clock that was set back.
         let marked_until =
             catalog.head().and_then(|head| head.markers.iter().map(|marker| marker.until).max());
-        // `append` fails for such a transaction, which needs a new backup. `is_full`: the pending ones fill a *segment*,
-        // one object of the backup, so a copy should store them now.
+        // `append` fails for such a transaction, which needs a new backup. If the pending ones fill a
+        // segment, a copy should store them now.
         progress.append(txns, marked_until).is_ok() && !progress.is_full()
     }
 

@@ -3,21 +3,12 @@
 //!
 //! 1. Retention deletes expired backups. Of this ensemble's, it deletes only those older than a backup that it has recently
 //!    checked. On request, it also deletes those of *earlier ensembles*, which had the same name and another UID.
-//! 2. A snapshot begins a new backup. Until it is verified and has its manifest, it is a *draft* (`draft`).
-//! 3. A *check* replays one backup from the store, and records the result there. The newest backup, the *head*, is also compared
-//!    with the members while the copy works. A *drill* is a user's request to check every backup.
+//! 2. A snapshot begins a new backup. Until it is verified and has its manifest, it is a draft (`draft`).
+//! 3. A check replays one backup from the store, and records the result there. The head is also compared with
+//!    the members while the copy works. A drill checks every backup.
 //!
 //! Checks also run in *rounds*, by default one an hour, because a stored object can be damaged at any time. In each round but the
 //! first, once no other check is due, the older backup whose last check is longest ago has its turn. That is the *rotation*.
-//!
-//! # Terms
-//!
-//! - The *store* is the object store, and the *catalog* lists the backups in it. A *history* is a run of backups that continue each
-//!   other. Several *agents*, the processes that write backups, may run at once.
-//! - A *copy* appends the members' new transactions to the head. The head has *ended* if they cannot continue it.
-//! - An error is `Broken` if data is wrong or missing, `Unreadable` if the store works but does not give an object, and `Failed`
-//!   or `Unreachable` if a later attempt may work.
-//! - Times in backups are by the leader's clock. `STEP_BACK_MAX` is how far the clocks of two leaders may differ.
 
 use std::time::Duration;
 
@@ -43,9 +34,9 @@ const WRONG_SNAPSHOTS: u32 = 6;
 /// The longest extra pause between wrong snapshots, and the longest wait of an unreadable draft. It is long, because each
 /// snapshot costs a member time, and the store space.
 const WRONG_SNAPSHOT_PAUSE_MAX: Duration = Duration::from_secs(1800);
-/// After a new backup, a *routine* snapshot, one for the schedule or for a long log, waits for up to this many checks. The status
-/// shows the backup only after two: its own and its predecessor's. The third lets a drill or the rotation advance, even if a
-/// backup takes longer than the schedule's interval.
+/// After a new backup, a routine snapshot, one for the schedule or for a long log, waits for up to this many
+/// checks. The status shows the backup only after two: its own and its predecessor's. The third lets a drill
+/// or the rotation advance, even if a backup takes longer than the schedule's interval.
 const CHECKS_BETWEEN_SNAPSHOTS: u32 = 3;
 /// The first and the longest pause between the checks of a backup that cannot be read.
 const UNREADABLE_PAUSE_MIN: Duration = Duration::from_secs(30);
@@ -158,7 +149,6 @@ impl CheckCriteria<'_> {
         let is_head = backup.name == self.head;
         // A backup that is known to be damaged needs no check to confirm a suspicion.
         let is_suspect = self.suspect == Some(backup.name) && backup.damage().is_none();
-        // `is_checked` says whether the stored result of the last check still holds for the backup as it is now.
         is_suspect || (is_head && self.must_compare_head) || !is_checked(history, place, is_head)
     }
 }

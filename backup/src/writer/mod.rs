@@ -1,20 +1,13 @@
 //! Writes the backups of one ensemble.
 //!
-//! The *store* is the object store that holds them. A *backup* is a folder there. It has a snapshot, a *manifest* that describes
-//! it, and *segments*: log files with the transactions after the snapshot.
-//! Only the newest backup, the *head*, grows. Its *end marker* is an empty object whose name says up to which zxid and time the
-//! folder is complete. A *history* is a run of backups that continue each other. When the head cannot be continued, for example
-//! because no member has its next transaction any more, the next backup begins a new history.
-//!
 //! A writer runs two tasks, so that slow work does not delay the log. A copy waits only for another copy, or if it needs a data
 //! tree while another one is in memory (`tree_lock`).
 //!
-//! - The copy task appends new transactions to the head at intervals. Each such run is a *copy* (`copy`). Between two copies, the
-//!   task collects transactions in memory (`listen`).
+//! - The copy task appends new transactions to the head at intervals. Each such run is a copy (`copy`).
+//!   Between two copies, the task collects transactions in memory (`listen`).
 //! - The maintenance task deletes expired backups, begins new ones (`draft`), and verifies them (`maintenance`).
 //!
-//! A writer needs no state but the store. It may be stopped at any moment, and several may run at once. Each runs in an
-//! *agent*, a process that the operator starts in a pod of its own.
+//! A writer needs no state but the store. It may be stopped at any moment, and several may run at once.
 
 mod copy;
 mod draft;

@@ -1,9 +1,6 @@
 //! Reads earlier trees and transactions for a user's `history`, `get --at` and `undelete`, while the writer's tasks go on.
 //!
-//! The *writer* backs up an ensemble to an object store. A backup has a snapshot and *segments*, which are log files. A *history*
-//! is a run of backups that continue each other. The zxid 1/5 is transaction 5 of epoch 1.
-//!
-//! A query has its own *catalog*, or list of the backups, so it changes none of the tasks' decisions. It shares only the limit of
+//! A query has its own catalog, so it changes none of the tasks' decisions. It shares only the limit of
 //! one tree in memory.
 
 use std::ops::ControlFlow;
@@ -50,7 +47,7 @@ impl ChosenSegment<'_> {
         }
 
         // Zxids do not show that the end of an epoch is missing: 2/1 may follow 1/5 as well as 1/9. So a segment that begins an
-        // epoch has a *link*: an empty object whose name has the zxid before it.
+        // epoch has a link.
         let first = self.first;
         let links = self.backup.links.iter().filter(|(_, linked)| *linked == first);
         // Two agents may have left different links. The lowest counts, so a gap is reported only if each of them shows one. A

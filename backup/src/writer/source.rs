@@ -1,11 +1,9 @@
 //! Reads from the members: who leads, the leader's clock, and transactions with proof that they continue what a backup has.
 //!
 //! A zxid is no such proof. After a user has dropped writes with `kubectl zk recover`, the members may reuse a zxid for another
-//! transaction than the backup has. So the *writer* of the backup asks for its last transaction again, and compares the *stamps*:
-//! zxid, time and checksum. If a member no longer has that transaction, the digests of the trees must give the proof.
-//!
-//! The *agent* is the process in which the writer runs. The line with `mutate!` injects a bug for the simulation to find, and does
-//! nothing in a release.
+//! transaction than the backup has. So the writer asks for its last transaction again, and compares the
+//! stamps: zxid, time and checksum. If a member no longer has that transaction, the digests of the trees must
+//! give the proof.
 
 use std::time::Duration;
 

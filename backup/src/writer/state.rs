@@ -1,7 +1,4 @@
-//! The settings of a *writer*, which backs up one ensemble to an object store, and the state that its two tasks share.
-//!
-//! The copy task appends new transactions to the newest backup, and each such run is a *copy*. The maintenance task deletes old
-//! backups, begins new ones with a snapshot, and *checks* them by a replay.
+//! The settings of a [`Writer`], and the state that its two tasks share.
 
 use std::time::Duration;
 

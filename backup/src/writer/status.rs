@@ -1,10 +1,8 @@
-//! Computes the status of the backups from the *catalog*, the list of those in the object store. The newest is the *head*, and a
-//! *history* is a run of backups that continue each other.
+//! Computes the status of the backups from the catalog.
 //!
-//! The status promises a range of times that a restore delivers. A *check* replays one backup, and shows whether it leads to the
-//! next. The range begins with the *coverage*: the oldest backup from which the checks lead to the end. It ends at the last *end
-//! marker*, an object that says up to which time a backup is complete. The status shows no range before this writer has compared
-//! a backup with the members.
+//! The status promises a range of times that a restore delivers. The range begins with the
+//! [coverage](crate::coverage::Coverage): the oldest backup from which the checks lead to the end. It ends at
+//! the last end marker. The status shows no range before this writer has compared a backup with the members.
 
 use super::known::{WriterKnowledge, WriterStatus};
 use super::state::Writer;
@@ -74,8 +72,9 @@ impl<S: Store, M: Members, C: Clock> Writer<S, M, C> {
         } else {
             snapshot.and_then(|taken| self.settings.schedule.after(taken))
         };
-        // A *request* is a value with which a user asks for a snapshot. It is done if this writer has taken that snapshot, or if
-        // the head records the value, as it does after a restart. If the settings have none, the status shows the head's.
+        // A request is a value with which a user asks for a snapshot. It is done if this writer has taken
+        // that snapshot, or if the head records the value, as it does after a restart. If the settings have
+        // none, the status shows the head's.
         let request = match compared_head {
             Some(head) if known.is_request_done || head.request() == self.settings.request.as_deref() => {
                 self.settings.request.clone().or_else(|| head.request().map(str::to_owned))
@@ -99,7 +98,6 @@ impl<S: Store, M: Members, C: Clock> Writer<S, M, C> {
             verification: known.last_comparison.map(|comparison| (comparison.time, comparison.tree)),
             damaged: kept.filter_map(Backup::damage).chain(catalog.foreign.values().cloned()).collect(),
             unverified: coverage.map_or(0, |coverage| coverage.unchecked),
-            // `hidden_end` says why the newest folder cannot be used, if it is of another ensemble or of a later format.
             problem: head.and_then(Backup::damage).or_else(|| catalog.hidden_end().cloned()),
             ..WriterStatus::default()
         };
@@ -119,10 +117,7 @@ fn update_coverage(known: &mut WriterKnowledge, catalog: &Catalog) -> bool {
     let head = catalog.head();
     let history = head.map_or(0, |head| head.rank.history);
 
-    // The status promises nothing if the newest backup has vanished, or if the newest folder is *foreign*: of another ensemble, or
-    // of a later format.
-    // The *rank* orders the backups, and `lost_rank` is that of a head that has vanished. It counts until a new backup reaches
-    // it.
+    // The status promises nothing if the newest backup has vanished, or if the newest folder is foreign.
     let is_end_lost = known.lost_rank > head.map(|head| head.rank) || catalog.hidden_end().is_some();
     if is_end_lost {
         known.coverage = Some((history, Coverage::default()));

@@ -5,9 +5,6 @@
 //!                                              ^ tail             ^ end
 //! ```
 //!
-//! A *segment* is a log file in the object store, and 1/2 is transaction 2 of epoch 1. A *copy* is the periodic run that stores the
-//! pending transactions. A *stamp* identifies a transaction by its zxid, time and checksum, because a zxid alone may be reused.
-//!
 //! The pending transactions always continue the tail. If the tail moves to a place that they do not continue, they are dropped.
 
 use std::time::Duration;
@@ -140,7 +137,7 @@ impl CopyProgress {
     }
 
     /// Adds transactions to the pending ones. The caller has proven that they continue them. `marked_until` is the latest time in
-    /// the backup's *end markers*, the objects that say up to which time it is complete.
+    /// the backup's end markers.
     ///
     /// # Errors
     /// The time of a transaction shows that the leader's clock was set back. A time would no longer name one state, so that
