@@ -1,5 +1,7 @@
 //! Carries out the disk operations of the core with the store. The server and the simulator share this code, so seeds run the
 //! server's decisions to keep and to delete. Threads, metrics and the grouping of appends stay with the [`Host`].
+//!
+//! The front pages of [`zk_core`] and [`zk_store`] list the words that the comments use.
 
 use std::path::PathBuf;
 

@@ -3,6 +3,8 @@
 //! A seed decides everything ([`options`]); [`run::run`] plays it and reports the first property that did not hold ([`oracle`]);
 //! [`scenario`] plays scripts that are written by hand. Within a run nothing reads a clock, opens a file
 //! or starts a thread; [`sweep`] plays many runs side by side.
+//!
+//! The front pages of [`zk_core`] and [`zk_store`] list the words that the comments use.
 
 pub mod admin;
 pub mod client;
