@@ -1,6 +1,6 @@
 //! The ids by which members of different ensembles recognize each other, and how they travel.
 //!
-//! Java servers and earlier releases skip both forms, and send none. A member without ids fits each ensemble.
+//! Java servers skip both forms, and send none. A member without ids fits each ensemble.
 
 use std::io;
 

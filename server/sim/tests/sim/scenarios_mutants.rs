@@ -79,6 +79,7 @@ const PAIRS: &[(&str, &str, &str)] = &[
     ("absent_voter_ignored", "emptied_member_waits_for_the_third", "line 14"),
     ("empty_members_vote_at_once", "new_ensemble_waits_for_all_voters", "expect-no-leader"),
     ("forced_vote_takes_the_next_epoch", "returning_member_undoes_no_write_after_trust", "3 lacks /since"),
+    ("late_voters_epoch_forgotten", "late_voter_with_skipped_epochs_costs_one_election", "3 is looking"),
     ("newer_member_keeps_its_vote", "newer_member_yields_to_a_serving_quorum", "3 lacks /since"),
     ("frozen_winner_gets_init_limit", "winner_freezes_after_its_vote", "expect-leader 2"),
     ("lost_record_counts_as_none", "lost_hard_state_gives_no_vote", "was promised"),

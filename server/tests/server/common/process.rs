@@ -251,7 +251,7 @@ pub fn eventually(what: &str, mut check: impl FnMut() -> bool) {
     }
 }
 
-/// Makes a data directory that of a Java server or of an earlier release.
+/// Makes a data directory that of a Java server.
 pub fn forget_hard_state(data: &Path) {
     for record in ["promises", "promises-copy"] {
         fs::remove_file(data.join("version-2").join(record)).expect("the hard state");
