@@ -284,6 +284,12 @@ impl DirectoryEvidence {
             return None;
         }
 
+        // A power cut can come between `acceptedEpoch` and the hard state. What the member has logged after a TRUNC, in the
+        // epoch that the hard state names, must not look like truncated transactions beside the later epoch.
+        if accepted_in_file > hard_state.accepted && last > hard_state.durable {
+            hard_state.cut = hard_state.has_dropped(last);
+        }
+
         // An accepted epoch that is too high only costs an election.
         hard_state.accepted = hard_state.accepted.max(accepted_in_file);
 

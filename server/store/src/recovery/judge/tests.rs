@@ -72,6 +72,26 @@ fn a_guess_never_decides_whether_a_history_is_intact() {
     }
 }
 
+/// Fault: after a power cut that followed the write of `acceptedEpoch`, the member refused what it had logged since a TRUNC.
+#[test]
+fn a_later_accepted_epoch_does_not_turn_new_transactions_into_truncated_ones() {
+    let hard_state =
+        HardState { accepted: EPOCH, current: EPOCH, durable: EARLIER, cut: true, ..HardState::default() };
+    let found =
+        LatestHardState { hard_state, path: PathBuf::new(), is_first: true, is_copied: false, lost: None };
+    let evidence = DirectoryEvidence {
+        record: RecordedState::Found(found),
+        epoch_files: [EpochFile::Holds(Epoch::new(2)), EpochFile::Holds(EPOCH)],
+        clean: None,
+        is_same_boot: false,
+        has_resync: false,
+        has_voters: true,
+        is_replaced: false,
+        has_old_logs: false,
+    };
+    assert_eq!(verdict(&evidence, ACKED, NewestLogEnd::Clean), DataVerdict::Intact);
+}
+
 /// Fault: a log that had lost its last records without a trace was intact, and the same log with a torn end was not.
 #[test]
 fn a_log_that_loses_its_torn_end_gains_no_vote() {
