@@ -85,9 +85,13 @@ impl EpochTable {
         HistoryPoint { zxid, began_ms: row.and_then(|row| row.began_ms) }
     }
 
-    /// The earliest time at which this history is known to have existed.
-    pub fn oldest_ms(&self) -> Option<i64> {
-        self.0.iter().find_map(|row| row.began_ms)
+    /// The latest time at which this history can have begun.
+    pub fn began_by_ms(&self) -> Option<i64> {
+        // The time of a later epoch is from another leader, whose clock may be behind that of the first.
+        const CLOCK_ERROR_MS: i64 = 3_600_000;
+
+        let oldest_known_ms = self.0.iter().find_map(|row| row.began_ms);
+        self.began_empty_ms().or(oldest_known_ms.map(|ms| ms.saturating_add(CLOCK_ERROR_MS)))
     }
 
     /// When an ensemble began this history with an empty tree. `None` if the table does not reach back that far.
@@ -179,6 +183,16 @@ mod tests {
         assert_eq!(answer(1, 6), Contains::No(zxid(1, 5)), "the end of an epoch");
         assert_eq!(answer(2, 1), Contains::No(zxid(1, 5)), "a whole epoch");
         assert_eq!(answer(3, 4), Contains::No(zxid(3, 0)), "an epoch that is used twice");
+    }
+
+    #[test]
+    fn only_a_table_that_reaches_back_to_the_empty_tree_dates_its_beginning_exactly() {
+        let whole = history(&[(1, 9, 5_000), (2, 3, 200)]);
+        assert_eq!((whole.began_empty_ms(), whole.began_by_ms()), (Some(5_001), Some(5_001)));
+
+        let later: EpochTable = whole.rows()[2..].iter().copied().collect();
+        assert_eq!(later.began_empty_ms(), None);
+        assert!(later.began_by_ms() > whole.began_empty_ms(), "the second leader's clock is behind");
     }
 
     #[test]

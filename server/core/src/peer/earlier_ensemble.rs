@@ -35,9 +35,13 @@ impl Peer {
         let is_candidate = member.quorum().is_voter(from) && report.kind == HistoryKind::Intact;
         let would_win = is_candidate && report.last_acked > self.position_in_files();
 
+        // Each later history contains a commit, and so has the same beginning. Without one, the ensemble may have dropped the
+        // transactions of this member, and have begun with those of another leader.
+        let has_commit = member.known_committed() > Zxid::ZERO;
         let has_joined = member.lineage_tracker.match_zxid_of(from, member.journal.durable()) > Zxid::ZERO;
-        let times = report.oldest_ms.zip(member.journal.epochs().began_empty_ms());
-        let is_older = times.is_some_and(|(existed_ms, began_ms)| existed_ms < began_ms);
-        would_win && is_older && !has_joined
+
+        let times = report.began_by_ms.zip(member.journal.epochs().began_empty_ms());
+        let is_older = times.is_some_and(|(senders_ms, own_ms)| senders_ms < own_ms);
+        would_win && has_commit && !has_joined && is_older
     }
 }

@@ -71,7 +71,12 @@ impl Peer {
             self.reported_history().unwrap_or((HistoryKind::Unknown, LogPosition::default()));
         // The last commit that `to` is known to have logged. If its log ends earlier, it learns that it has lost data.
         let match_zxid = self.member.lineage_tracker.match_zxid_of(to, self.member.journal.durable());
-        HistoryReport { kind, last_acked, match_zxid, oldest_ms: self.member.journal.epochs().oldest_ms() }
+        HistoryReport {
+            kind,
+            last_acked,
+            match_zxid,
+            began_by_ms: self.member.journal.epochs().began_by_ms(),
+        }
     }
 
     /// Returns `None` if this member does not know how much it has.

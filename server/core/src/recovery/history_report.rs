@@ -44,14 +44,14 @@ pub(crate) struct HistoryReport {
     /// removes a commit. So if the log of the receiver ends earlier, its files have gone back to an older
     /// state, as after a restore.
     pub match_zxid: Zxid,
-    /// See [`zk_jute::epochs::EpochTable::oldest_ms`].
-    pub oldest_ms: Option<i64>,
+    /// See [`zk_jute::epochs::EpochTable::began_by_ms`].
+    pub began_by_ms: Option<i64>,
 }
 
 impl HistoryReport {
     /// A report that says nothing but its kind and its position. Every log reaches the `match_zxid` zero.
     pub(crate) const fn of(kind: HistoryKind, last_acked: LogPosition) -> Self {
-        Self { kind, last_acked, match_zxid: Zxid::ZERO, oldest_ms: None }
+        Self { kind, last_acked, match_zxid: Zxid::ZERO, began_by_ms: None }
     }
 
     /// A sender that does not know how much it has counts as one with data. Otherwise empty members could begin a new ensemble
@@ -60,12 +60,12 @@ impl HistoryReport {
         self.kind == HistoryKind::Unknown || self.last_acked.1 > Zxid::ZERO
     }
 
-    /// Puts the comment `#history KIND EPOCH ZXID MATCH_ZXID [OLDEST_MS]` before the configuration. A notification without a
+    /// Puts the comment `#history KIND EPOCH ZXID MATCH_ZXID [BEGAN_BY_MS]` before the configuration. A notification without a
     /// configuration gets no report.
     pub(crate) fn add_to(self, mut notification: Notification) -> Notification {
         let (word, (epoch, zxid)) = (KINDS[self.kind as usize].1, self.last_acked);
-        let oldest = self.oldest_ms.map(|oldest_ms| format!(" {oldest_ms}")).unwrap_or_default();
-        let line = format!("{PREFIX}{word} {epoch} {} {}{oldest}\n", zxid.0, self.match_zxid.0);
+        let began_by = self.began_by_ms.map(|began_by_ms| format!(" {began_by_ms}")).unwrap_or_default();
+        let line = format!("{PREFIX}{word} {epoch} {} {}{began_by}\n", zxid.0, self.match_zxid.0);
         notification.config = notification.config.map(|text| [line.as_bytes(), &text].concat().into());
         notification
     }
@@ -81,8 +81,8 @@ impl HistoryReport {
         let epoch = Epoch::try_from(non_negative(words.next()?)?).ok()?;
         let zxid = Zxid(non_negative(words.next()?)?);
         let match_zxid = Zxid(non_negative(words.next()?)?);
-        let oldest_ms = words.next().and_then(non_negative);
-        Some(Self { kind, last_acked: (epoch, zxid), match_zxid, oldest_ms })
+        let began_by_ms = words.next().and_then(non_negative);
+        Some(Self { kind, last_acked: (epoch, zxid), match_zxid, began_by_ms })
     }
 
     /// Derives a report from the vote of a Java server. Such a member has no more than the candidate that
@@ -141,7 +141,7 @@ mod tests {
             assert_eq!(told.config, Some(format!("#unreliable\n#history {word} 2 17 11\nversion=0").into()));
             assert_eq!((HistoryReport::read(&told), HistoryReport::read(&vote)), (Some(report), None));
 
-            let dated = HistoryReport { oldest_ms: Some(900), ..report };
+            let dated = HistoryReport { began_by_ms: Some(900), ..report };
             let told = dated.add_to(vote.clone());
             assert_eq!(told.config, Some(format!("#history {word} 2 17 11 900\nversion=0").into()));
             assert_eq!(HistoryReport::read(&told), Some(dated));
