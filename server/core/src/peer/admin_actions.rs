@@ -555,8 +555,8 @@ impl Peer {
             AdminAction::Initialize { without, assume_new } => {
                 let poll = self.poll(has_timed_out);
                 let verdict = poll.may_initialize(without, *assume_new);
-                // The person may be wrong about a silent voter, whose data must not undo the writes of the new ensemble.
-                if verdict == PollVerdict::Allowed && *assume_new && !poll.silent().is_empty() {
+                // The caller may be wrong about a silent voter, whose data must not undo the writes of the new ensemble.
+                if verdict == PollVerdict::Allowed && !poll.silent().is_empty() {
                     self.skip_epochs(now.wall_ms);
                 }
                 (verdict, Marker::Initialize)
