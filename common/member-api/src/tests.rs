@@ -2,7 +2,7 @@ use serde_json::{Value, json};
 
 use crate::{Role, ServerStatus, Zxid};
 
-/// The answer of a leader of three, recorded from commit 8d58c3f.
+/// The answer of a leader of three, recorded from zk-server 0.4.0.
 fn released() -> Value {
     serde_json::from_str(include_str!("../tests/released.json")).expect("JSON")
 }

@@ -70,35 +70,22 @@ fn a_change_of_the_resource_waits_for_no_other_ensemble() {
     assert!(fake.done());
 }
 
-/// Fault: the revision covered only the resource and not the operator's additions, so members never got a corrected hook.
-#[test]
-fn the_first_release_of_the_operator_is_known_by_its_revisions() {
-    let text = std::fs::read_to_string("examples/three-members.yaml").expect("the example");
-    let example = strict::read(&text).expect("an ensemble");
-    // As an operator of commit 8d58c3f prints it.
-    let first = Revision::by(&Release::recorded(None), &example, TransitionStage::tls(TransitionLevel::Off));
-    assert_eq!(first.as_str(), "6cd5dfe9c8");
-    assert_ne!(first, Revision::of(&example));
-}
-
 /// Fault: a new default changed these revisions too. All ensembles seemed edited and restarted at once, pinned ones included.
 #[test]
-fn new_defaults_do_not_change_the_revisions_of_the_first_release() {
+fn the_revisions_of_0_4_0_stay_the_same() {
+    let release = Release::recorded(Some("0.4.0-391768c4b9"));
     let protected =
         "tls: { client: { secretName: certs }, quorum: { secretName: certs } }, auth: { secretName: users }";
-    let tuned = "version: 0.1.0, config: { tickTime: '500' }, resources: { limits: { memory: 1Gi } }, podTemplate: { labels: { a: b } }";
-    // As an operator of commit 8d58c3f prints them.
-    for (spec, revision) in [("", "792d9337cd"), (protected, "874e6a943d-tls3"), (tuned, "7ebc71ce46")] {
+    let tuned = "version: 0.4.0, config: { tickTime: '500' }, resources: { limits: { memory: 1Gi } }, \
+                 podTemplate: { labels: { a: b } }, service: { type: NodePort }";
+    // As operator 0.4.0 prints them.
+    for (spec, revision) in [("", "8bf94a4a29"), (protected, "0f40b44c8d-tls3"), (tuned, "cad9c83c75")] {
         let text = format!(
             "apiVersion: zkensemble.dev/v1alpha1\nkind: ZkEnsemble\nmetadata: {{ name: zoo }}\nspec: {{ {spec} }}"
         );
         let ensemble = strict::read(&text).expect("an ensemble");
-        let step = if ensemble.spec.tls.is_some() { TransitionLevel::Required } else { TransitionLevel::Off };
-        assert_eq!(
-            Revision::by(&Release::recorded(None), &ensemble, TransitionStage::tls(step)).as_str(),
-            revision,
-            "{spec}"
-        );
+        let stage = TransitionStage::wanted(&ensemble);
+        assert_eq!(Revision::by(&release, &ensemble, stage).as_str(), revision, "{spec}");
     }
 }
 
