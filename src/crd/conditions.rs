@@ -72,6 +72,8 @@ pub enum Reason {
     // Problems, worst first.
     /// Another Kubernetes object already has a name that the ensemble needs for one of its own.
     NameTaken,
+    /// Members run a zk-server that is older than 0.4.0, or `spec.version` asks for one. The operator cannot manage such servers.
+    ServerTooOld,
     /// No member that answers is the leader.
     NoLeader,
     /// A member leads, and fewer than a majority of the voters are synced with it.

@@ -61,7 +61,7 @@ pub struct ZkEnsembleStatus {
     /// its loss.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_commit: Option<LastCommit>,
-    /// Internal to the operator: earlier versions wrote this field in place of `lastCommit`, and this version only reads it.
+    /// Internal to the operator: a stored status may have this field in place of `lastCommit`. The operator only reads it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub awaited_zxid: Option<String>,
     /// Committed writes that the ensemble has lost. The field stays until you run `kubectl zk acknowledge`.
@@ -406,7 +406,6 @@ pub struct RolloutStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_completed: Option<String>,
     /// Internal to the operator: the server image and a hash of what the operator's version added to the revision `lastCompleted`.
-    /// If it is absent, that was the first release.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_completed_release: Option<String>,
     /// Internal to the operator: `lastCompleted`, and a hash of its template without the settings that members reload. While the
@@ -529,13 +528,6 @@ impl ZkEnsembleStatus {
     #[must_use]
     pub fn is_unseen(&self) -> bool {
         self.observed_generation == Some(UNSEEN)
-    }
-
-    /// `last_commit`, or what the status of an earlier operator has in its place.
-    #[must_use]
-    pub fn known_commit(&self) -> Option<LastCommit> {
-        let earlier = self.awaited_zxid.as_ref().or(self.zxid.as_ref());
-        self.last_commit.clone().or_else(|| Some(LastCommit { zxid: earlier?.clone(), began_ms: None }))
     }
 
     /// Sets `Stalled` from the other conditions.

@@ -44,8 +44,8 @@ fn warning(ensemble: &ZkEnsemble, survivor: &str) -> anyhow::Result<String> {
     }
 
     let acknowledged = status.members.iter().filter_map(|other| other.acknowledged.as_ref());
-    let committed = status.known_commit().map(|commit| commit.zxid);
-    let known = acknowledged.chain(&committed).filter_map(|zxid| zxid.parse::<Zxid>().ok()).max();
+    let committed = status.last_commit.as_ref().map(|commit| &commit.zxid);
+    let known = acknowledged.chain(committed).filter_map(|zxid| zxid.parse::<Zxid>().ok()).max();
     let _ = match (last_zxid(survivor), known) {
         (Some(has), Some(known)) if known > has => {
             writeln!(text, "\nThe transactions after {has} are LOST, at least up to {known}.")
@@ -276,8 +276,8 @@ mod tests {
         let mut zoo = ensemble("False");
         assert!(warning(&zoo, "2").expect("a warning").contains("No transaction after 0x300000007 is known"));
         let status = zoo.status.as_mut().expect("a status");
-        (status.awaited_zxid, status.members[0].acknowledged) =
-            (Some("0x300000008".into()), Some("0x30000000a".into()));
+        status.last_commit = Some(zk_crd::LastCommit { zxid: "0x300000008".into(), began_ms: None });
+        status.members[0].acknowledged = Some("0x30000000a".into());
         let text = warning(&zoo, "2").expect("a warning");
         assert!(text.contains("after 0x300000007 are LOST, at least up to 0x30000000a"), "{text}");
     }

@@ -34,6 +34,7 @@ pub mod placement;
 mod reconcilers;
 pub mod status;
 mod step;
+pub mod stored_status;
 pub mod template;
 pub mod volumes;
 
@@ -62,10 +63,12 @@ pub use crate::observation::observed::{
     OldPodEnding, Process, UpgradeDelay, Volume, VolumeLimits,
 };
 pub use crate::observation::server_status::{ServerStatus, discard_command, set_aside};
+pub use crate::observation::too_old::TooOld;
 pub use crate::observation::upgrade::{Upgrade, upgrade, was_upgrading};
 pub use crate::observation::view::{EnsembleView, Leadership, MemberHealth, MemberView};
 use crate::reconcilers::context::ReconcileContext;
 pub use crate::reconcilers::gate::GateClosed;
+use crate::reconcilers::priority::Decision;
 pub use crate::reconcilers::rollout_state::Rollout;
 use crate::reconcilers::{hibernation, nodes, priority, reload, resync, rollout, scaling, storage};
 pub use crate::template::certificates::{issuers, member_service};
@@ -95,6 +98,8 @@ pub struct Plan {
     pub names: Names,
     /// The members that may run. All of them, unless the ensemble hibernates.
     pub awake: AwakeMembers,
+    /// Whether the adapter must leave the members and their objects as they are: see [`TooOld`].
+    pub is_on_hold: bool,
     /// The sub-reconciler, or reason to act, that has the steps. None if there is only maintenance, such as growing a volume.
     pub reconciler: Option<SubReconciler>,
     /// The steps to take now, in order. Usually there is one. Empty if there is nothing to do, or if the planner waits.
@@ -210,12 +215,7 @@ fn plan_present_stage(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp
     let context = ReconcileContext { ensemble, observed, view: &view, found: &found, rollout: &rollout, now };
     let decision = priority::decide(&context);
 
-    let mut steps = storage::maintenance(&context);
-    steps.extend(decision.steps.iter().cloned());
-    // These tell each member whether it may replace damaged data by itself, and the zone of its node. They come last, so that a
-    // member that is slow to answer delays no other step.
-    steps.extend(resync::permissions(&context));
-    steps.extend(nodes::zones(&context));
+    let steps = all_steps(&context, &decision);
 
     // Scaling waits until the first start is complete. That start is still under way while the members have yet to take over from
     // an old ensemble (`migrates`), and while the record `first_members` names those that may start without data.
@@ -237,6 +237,7 @@ fn plan_present_stage(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp
         template: rollout::revision_for_lost(ensemble, &view, observed, now).clone(),
         settings: reload::settings(ensemble, &view),
         awake: hibernation::awake(&context),
+        is_on_hold: view.hold().is_some(),
         reconciler: decision.reconciler,
         summary: decision.summary(&context),
         steps,
@@ -244,4 +245,18 @@ fn plan_present_stage(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp
         membership: view.membership,
         names: view.names,
     }
+}
+
+/// The steps of `decision`, and those of maintenance.
+fn all_steps(context: &ReconcileContext<'_>, decision: &Decision) -> Vec<Step> {
+    if context.view.hold().is_some() {
+        return Vec::new();
+    }
+
+    let mut steps = storage::maintenance(context);
+    steps.extend(decision.steps.iter().cloned());
+    // These come last, so that a member that is slow to answer delays no other step.
+    steps.extend(resync::permissions(context));
+    steps.extend(nodes::zones(context));
+    steps
 }

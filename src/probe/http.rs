@@ -9,6 +9,7 @@ use hyper::{Method, Request, StatusCode};
 use serde::de::DeserializeOwned;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
+use zk_member_api::OLDEST_SERVER;
 use zk_text::Plain;
 
 use super::tls::MemberTls;
@@ -36,6 +37,9 @@ pub enum ProbeError {
     /// The answer does not have the expected JSON fields.
     #[error("{address} sent an unexpected answer: {source}")]
     Json { address: String, source: serde_json::Error },
+    /// The server is older than [`OLDEST_SERVER`], so its status lacks fields.
+    #[error("{address} runs zk-server {}: upgrade it to {OLDEST_SERVER} first", Plain(version))]
+    TooOld { address: String, version: String },
     /// There was no answer in time.
     #[error("{address} did not answer within {} ms", limit.as_millis())]
     Timeout { address: String, limit: Duration },

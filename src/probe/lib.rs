@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hyper::Method;
+use serde::Deserialize;
 use serde::de::DeserializeOwned;
 pub use zk_member_api::AdminAction;
 use zk_plan::ServerStatus;
@@ -31,9 +32,25 @@ pub const PATH: &str = "/commands/member";
 /// Asks the member whose admin server listens on `host:port` for its server status.
 ///
 /// # Errors
-/// Why the member did not answer. For the planner, all of these errors mean that there is no server status.
+/// Why there is no server status. The planner tells only [`ProbeError::TooOld`] from the other errors.
 pub async fn member(host: &str, port: u16) -> Result<ServerStatus, ProbeError> {
-    get(host, port, PATH, TIMEOUT).await
+    /// The one field that every server reports.
+    #[derive(Deserialize)]
+    struct Versioned {
+        version: String,
+    }
+
+    let question =
+        Question { host, port, tls: None, method: Method::GET, path: PATH, token: None, body: Bytes::new() };
+    let address = question.address();
+    let answer = question.ask(TIMEOUT).await?;
+
+    if let Ok(Versioned { version }) = serde_json::from_slice(&answer)
+        && zk_member_api::is_too_old(&version)
+    {
+        return Err(ProbeError::TooOld { address, version });
+    }
+    serde_json::from_slice(&answer).map_err(|source| ProbeError::Json { address, source })
 }
 
 /// Reads JSON from a path that needs no token.

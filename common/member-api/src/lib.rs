@@ -1,8 +1,9 @@
 //! The contract between `zk-server` and `zk-operator`: the server status of `/commands/member`, and the requests to `/acts`,
 //! `/operator` and `/insight`.
 //!
-//! An operator meets older and newer servers. It ignores fields that it does not know, and an answer that lacks a field
-//! is an error. So each new field must be an `Option`. `tests/released.json` is an answer of the last release.
+//! An operator meets older servers, from [`OLDEST_SERVER`] on, and newer ones. It ignores fields that it does not know, and an
+//! answer that lacks a field is an error. So each new field must be an `Option` or have a default, and no field may go.
+//! `tests/released.json` is an answer of the oldest server.
 
 mod action;
 mod chroot;
@@ -16,6 +17,7 @@ mod source;
 mod states;
 #[cfg(test)]
 mod tests;
+mod version;
 mod zxid;
 
 pub use action::{AdminAction, DrainReport};
@@ -32,4 +34,5 @@ pub use server_status::{
 };
 pub use source::{Source, SourceServer, SourceSummary};
 pub use states::{DiskState, FaultKind, ResyncPhase, Role};
+pub use version::{OLDEST_SERVER, is_too_old};
 pub use zxid::Zxid;

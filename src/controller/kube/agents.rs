@@ -28,6 +28,8 @@ pub(super) struct Deployed(BTreeMap<String, (Manifest, Instant)>);
 pub(super) struct Agents<'a> {
     pub(super) cluster: &'a Cluster,
     pub(super) desired_state: &'a DesiredState<'a>,
+    /// Whether the agents stay as they are: none is applied or removed.
+    pub(super) is_frozen: bool,
     pods: &'a [Pod],
     deployed: &'a mut Deployed,
     wanted: BTreeSet<String>,
@@ -40,7 +42,7 @@ impl<'a> Agents<'a> {
         pods: &'a [Pod],
         deployed: &'a mut Deployed,
     ) -> Self {
-        Self { cluster, desired_state, pods, deployed, wanted: BTreeSet::new() }
+        Self { cluster, desired_state, is_frozen: false, pods, deployed, wanted: BTreeSet::new() }
     }
 
     /// Runs an agent for `job`, and returns its report.
@@ -57,7 +59,7 @@ impl<'a> Agents<'a> {
         let current = before.is_some_and(|(applied, at)| {
             *applied == manifest && (pod.is_some() || at.elapsed() < APPLY_AGAIN)
         });
-        if !current && !ensemble.reconciliation_paused() {
+        if !current && !self.is_frozen {
             let applied = self
                 .cluster
                 .applier(ensemble)
@@ -86,7 +88,7 @@ impl<'a> Agents<'a> {
     /// Deletes the agents that this reconcile did not run.
     pub(super) async fn remove_others(self) {
         let ensemble = self.desired_state.ensemble;
-        if ensemble.reconciliation_paused() {
+        if self.is_frozen {
             return;
         }
         let running = self.pods.iter().filter(|pod| pod.metadata.deletion_timestamp.is_none());

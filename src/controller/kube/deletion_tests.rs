@@ -203,3 +203,33 @@ async fn a_member_on_a_tainted_node_is_tied_unless_its_volume_can_leave() {
     let observation = observation.expect("an observation");
     assert_eq!(Vec::from_iter(observation.observed.volume_limits.tied), [MemberId(1), MemberId(3)]);
 }
+
+/// The way from any version without the operator 0.4.0 in between: the user deletes the StatefulSets.
+#[tokio::test]
+async fn a_set_on_hold_keeps_its_template_and_can_be_deleted_without_its_pvcs() {
+    const SET: &str = "/apis/apps/v1/namespaces/n/statefulsets/zoo";
+    let api = FakeApi::start();
+    reconcile(&api, &api.ensemble("zoo", "")).await;
+    let mut stored = api.get(SET);
+    stored["metadata"]["uid"] = "set".into();
+    stored["spec"]["persistentVolumeClaimRetentionPolicy"]["whenDeleted"] = "Delete".into();
+    stored["spec"]["template"]["spec"]["containers"][0]["image"] = "zk-server:0.1.0".into();
+    api.put(SET, stored.clone());
+    let owner = json!({ "apiVersion": "apps/v1", "kind": "StatefulSet", "name": "zoo", "uid": "set" });
+    labelled(&api, PVCS, "data-zoo-0", json!({ "metadata": { "ownerReferences": [owner] } }));
+
+    let on_hold = api.ensemble("zoo", "version: 0.1.0");
+    reconcile(&api, &on_hold).await;
+    reconcile(&api, &on_hold).await;
+
+    assert_eq!(api.condition("zoo", "Ready")[1], "ServerTooOld");
+    assert_eq!(api.get(SET)["spec"]["template"], stored["spec"]["template"]);
+    assert_eq!(owners(&api, "data-zoo-0"), [Value::Null; 0], "the deletion of the set leaves the PVC");
+
+    api.delete(SET);
+    reconcile(&api, &api.ensemble("zoo", "")).await;
+
+    let image = api.get(SET)["spec"]["template"]["spec"]["containers"][0]["image"].take();
+    assert_eq!(image, zk_plan::ServerImage::default().to_string());
+    assert!(api.has(&path(PVCS, "data-zoo-0")));
+}

@@ -58,6 +58,10 @@ impl FakeApi {
         self.objects.lock().insert(path.to_owned(), object);
     }
 
+    pub(super) fn delete(&self, path: &str) {
+        self.objects.lock().remove(path);
+    }
+
     /// Null if there is no such object.
     pub(super) fn get(&self, path: &str) -> Value {
         self.objects.lock().get(path).cloned().unwrap_or_default()

@@ -29,9 +29,10 @@ use zk_plan::template::objects::{
     AGENT, Component, MembershipRecord, ObjectKind, member_of_pod, recorded, selector_text, stateful_set_name,
 };
 use zk_plan::{
-    History, Layout, MemberId, MemberServices, Membership, Observed, ObservedMember, PendingRestarts,
-    Process, Timestamp, member_service,
+    History, Layout, MemberId, MemberServices, Membership, Observed, PendingRestarts, Process, Timestamp,
+    member_service,
 };
+use zk_probe::ProbeError;
 
 use super::apply::{LastApplied, ObjectVersion, ObjectVersions, is_owned_by};
 use super::cache::Objects;
@@ -184,7 +185,7 @@ impl Cluster {
         observation: &mut ClusterObservation,
         now: Timestamp,
     ) -> Result<(), Error> {
-        observation.observed.members = poll_members(observation, now).await;
+        poll_members(observation, now).await;
 
         // The nodes of lost pods that a user or the cloud has declared to be off, so that those pods cannot still run.
         observation.observed.nodes_off = nodes::turned_off(ensemble, &self.nodes);
@@ -220,37 +221,34 @@ impl Cluster {
 }
 
 /// Asks all running members at the same time.
-async fn poll_members(
-    observation: &ClusterObservation,
-    now: Timestamp,
-) -> BTreeMap<MemberId, ObservedMember> {
+async fn poll_members(observation: &mut ClusterObservation, now: Timestamp) {
     let polls = observation.pods.iter().map(|(id, pod)| async move {
         // The server status is `None` at first, because the pod's state decides whether to ask for one.
-        let mut member = pods::observed(pod, None, now);
-        if let (Process::Running, Some(host)) = (&member.process, address(pod)) {
-            // The planner needs to know only that a member does not answer, and not why.
-            member.server_status = zk_probe::member(host, zk_plan::POD_ADMIN_PORT).await.ok();
-        }
-
-        // Earlier operators made immutable ConfigMaps. No new setting reaches a member through one, so the planner must not count
-        // on that server's ability to reload its settings.
-        let is_immutable =
-            observation.config(&member.revision).is_some_and(|config| config.immutable == Some(true));
-        if is_immutable && let Some(server_status) = &mut member.server_status {
-            server_status.reload = None;
-        }
-        (*id, member)
+        let member = pods::observed(pod, None, now);
+        let answer = match (&member.process, address(pod)) {
+            (Process::Running, Some(host)) => Some(zk_probe::member(host, zk_plan::POD_ADMIN_PORT).await),
+            _ => None,
+        };
+        (*id, member, answer)
     });
-    let mut members: BTreeMap<_, _> = join_all(polls).await.into_iter().collect();
+
+    for (id, mut member, answer) in join_all(polls).await {
+        match answer {
+            Some(Ok(server_status)) => member.server_status = Some(server_status),
+            Some(Err(ProbeError::TooOld { version, .. })) => member.too_old = Some(version),
+            // The planner needs to know only that a member does not answer, and not why.
+            Some(Err(_)) | None => {}
+        }
+        observation.observed.members.insert(id, member);
+    }
 
     // In a restart, the old pod may be gone before its successor exists. The planner must still see that member.
     for component in Component::ALL {
         let PendingRestarts(restarts) = observation.pending_restarts(component);
         for (id, uid) in restarts {
-            members.entry(id).or_insert_with(|| pods::gone(&uid, now));
+            observation.observed.members.entry(id).or_insert_with(|| pods::gone(&uid, now));
         }
     }
-    members
 }
 
 /// Returns the membership that the operator has recorded in a ConfigMap. If that is gone, the copy in the status counts.

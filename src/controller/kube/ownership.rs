@@ -1,12 +1,13 @@
 //! Gives the members' PVCs the owners that the planner decides on.
 
+use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::ResourceExt as _;
-use kube::api::Api;
+use kube::api::{Api, Patch, PatchParams};
 use serde_json::json;
 use zk_crd::{ReclaimPolicy, ZkEnsemble};
-use zk_plan::template::objects::Component;
-use zk_plan::volumes::claim_owners;
+use zk_plan::template::objects::{Component, MANAGER};
+use zk_plan::volumes::{claim_owners, deletes_claims};
 
 use super::Error;
 use super::context::StepContext;
@@ -24,6 +25,21 @@ impl StepContext<'_> {
             result = result.and(self.own(pvc, observation).await);
         }
         result
+    }
+
+    /// Changes only the retention policy of each StatefulSet that would take its PVCs with it. That restarts no member.
+    ///
+    /// # Errors
+    /// The API server refused.
+    pub(super) async fn let_pvcs_outlive_sets(&self, observation: &ClusterObservation) -> Result<(), Error> {
+        let sets: Api<StatefulSet> = Api::namespaced(self.cluster.client.clone(), self.namespace());
+        let patch =
+            json!({ "spec": { "persistentVolumeClaimRetentionPolicy": { "whenDeleted": "Retain" } } });
+        let params = PatchParams { field_manager: Some(MANAGER.to_owned()), ..PatchParams::default() };
+        for set in observation.sets.values().filter(|set| deletes_claims(set)) {
+            sets.patch(&set.name_any(), &params, &Patch::Merge(&patch)).await?;
+        }
+        Ok(())
     }
 
     async fn own(&self, pvc: &PersistentVolumeClaim, observation: &ClusterObservation) -> Result<(), Error> {

@@ -25,6 +25,7 @@ pub(super) fn observed(pod: &Pod, server_status: Option<ServerStatus>, now: Time
         unready: unready(pod),
         server_ready: server_ready(pod),
         server_status,
+        too_old: None,
         node: None,
     }
 }
@@ -55,6 +56,7 @@ pub(super) fn gone(uid: &str, now: Timestamp) -> ObservedMember {
         unready: Some("its pod is gone".to_owned()),
         server_ready: false,
         server_status: None,
+        too_old: None,
         node: None,
     }
 }

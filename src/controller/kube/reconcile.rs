@@ -29,7 +29,9 @@ use zk_crd::{ZkEnsemble, ZkEnsembleStatus};
 use zk_plan::status::events::{AnnouncedEvents, EventNotice};
 use zk_plan::status::{adapter, kinds, last_copy};
 use zk_plan::template::objects::{DATA_CLAIM, DesiredState, LOG_CLAIM, MembershipRecord, lasting_hints};
-use zk_plan::{History, MemberId, NodeCapacity, Plan, ServerStatus, Step, Timestamp, plan, upgrade};
+use zk_plan::{
+    History, MemberId, NodeCapacity, Plan, ServerStatus, Step, Timestamp, plan, stored_status, upgrade,
+};
 
 use super::admission::Admission;
 use super::agents::{Agents, Deployed};
@@ -140,7 +142,10 @@ impl Cluster {
         plan.status.set_stalled(ensemble.status.as_ref(), Time(now));
 
         let desired = desired_state(&ensemble, &plan, &observation);
-        self.run_agents(&desired, &observation, &mut memory.deployed, &mut plan.status).await;
+        let mut agents = Agents::new(self, &desired, &observation.agents, &mut memory.deployed);
+        // A new agent could not read servers that are too old, so during a hold the present one goes on.
+        agents.is_frozen = ensemble.reconciliation_paused() || plan.is_on_hold;
+        run_agents(agents, &observation, &mut plan.status).await;
         debug!(
             namespace = ensemble.metadata.namespace,
             ensemble = ensemble.name(),
@@ -202,6 +207,7 @@ impl Cluster {
             let inherited = self.applier(&ensemble).inherited_hints().await?;
             ensemble.status = inherited.or(ensemble.status);
         }
+        ensemble.status.iter_mut().for_each(stored_status::update);
         Ok(ensemble)
     }
 
@@ -294,6 +300,8 @@ impl Cluster {
         let outcome = if ensemble.reconciliation_paused() {
             // No object is applied. The planner knows of the pause too, and leaves out the steps that it forbids.
             context.take_steps(plan, observation, steps).await
+        } else if plan.is_on_hold {
+            context.let_pvcs_outlive_sets(observation).await.map(|()| None)
         } else {
             // Members without a leader get the addresses of the others, because DNS may still have those of old pods.
             context.send_peer_addresses(observation, peer_addresses).await;
@@ -344,52 +352,46 @@ impl Cluster {
     pub(super) async fn tell_missing_permission(&self, ensemble: &ZkEnsemble, note: &str) {
         self.tell(ensemble, Event { warning: true, reason: "PermissionMissing", note, pod: None }).await;
     }
+}
 
-    /// Runs the one agent that the ensemble needs at present, if any, and removes the others.
-    async fn run_agents(
-        &self,
-        desired: &DesiredState<'_>,
-        observation: &ClusterObservation,
-        deployed: &mut Deployed,
-        status: &mut ZkEnsembleStatus,
-    ) {
-        let spec = &desired.ensemble.spec;
-        let mut agents = Agents::new(self, desired, &observation.agents, deployed);
+/// Runs the one agent that the ensemble needs at present, if any, and removes the others.
+async fn run_agents(mut agents: Agents<'_>, observation: &ClusterObservation, status: &mut ZkEnsembleStatus) {
+    let ensemble = agents.desired_state.ensemble;
+    let spec = &ensemble.spec;
 
-        // The operator first records the empty members, and later that the ensemble has begun. A restore lies in between.
-        let is_empty = observation.record.as_ref().is_some_and(|record| !record.begun);
-        let has_begun = observation.record.as_ref().is_some_and(|record| record.begun);
+    // The operator first records the empty members, and later that the ensemble has begun. A restore lies in between.
+    let is_empty = observation.record.as_ref().is_some_and(|record| !record.begun);
+    let has_begun = observation.record.as_ref().is_some_and(|record| record.begun);
 
-        if is_empty && let Some(bootstrap) = &spec.bootstrap {
-            let restore = status.restore.get_or_insert_default();
-            if let Err(why) = agents.restore(bootstrap, restore).await {
-                adapter::explain_progress(status, &why);
-            } else {
-                // The agent reports `tree` when it has read the source.
-                let work = if restore.tree.is_some() { "installs" } else { "reads" };
-                adapter::explain_progress(status, &format!("an agent {work} the data"));
-                status.activity = Some(zk_crd::RESTORING.to_owned());
-            }
-        } else if observation.observed.hibernates(desired.ensemble) {
-            // In a hibernation, an agent runs only to add the last transactions to the backup.
-            if let Some(backup) = &spec.backup
-                && last_copy::is_awaited(status)
-            {
-                agents.copy_last(backup, &observation.observed, status).await;
-            }
-        } else if has_begun
-            && let Some(bootstrap) = &spec.bootstrap
-            && agents.has_unread_report(bootstrap, status.restore.as_ref())
-        {
-            // The restore has ended, but the status lacks the agent's report on the restored tree. The members have their data, so
-            // a failure only leaves the status without that report.
-            let _ = agents.restore(bootstrap, status.restore.get_or_insert_default()).await;
-        } else if has_begun && let Some(backup) = &spec.backup {
-            agents.back_up(backup, status).await;
+    if is_empty && let Some(bootstrap) = &spec.bootstrap {
+        let restore = status.restore.get_or_insert_default();
+        if let Err(why) = agents.restore(bootstrap, restore).await {
+            adapter::explain_progress(status, &why);
+        } else {
+            // The agent reports `tree` when it has read the source.
+            let work = if restore.tree.is_some() { "installs" } else { "reads" };
+            adapter::explain_progress(status, &format!("an agent {work} the data"));
+            status.activity = Some(zk_crd::RESTORING.to_owned());
         }
-
-        agents.remove_others().await;
+    } else if observation.observed.hibernates(ensemble) {
+        // In a hibernation, an agent runs only to add the last transactions to the backup.
+        if let Some(backup) = &spec.backup
+            && last_copy::is_awaited(status)
+        {
+            agents.copy_last(backup, &observation.observed, status).await;
+        }
+    } else if has_begun
+        && let Some(bootstrap) = &spec.bootstrap
+        && agents.has_unread_report(bootstrap, status.restore.as_ref())
+    {
+        // The restore has ended, but the status lacks the agent's report on the restored tree. The members have their data, so
+        // a failure only leaves the status without that report.
+        let _ = agents.restore(bootstrap, status.restore.get_or_insert_default()).await;
+    } else if has_begun && let Some(backup) = &spec.backup {
+        agents.back_up(backup, status).await;
     }
+
+    agents.remove_others().await;
 }
 
 impl<'a> StepContext<'a> {

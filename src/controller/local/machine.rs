@@ -12,6 +12,7 @@ use zk_plan::{
     History, Layout, MemberId, Membership, Observed, ObservedMember, Plan, Process, Revision, ServerStatus,
     Step, Timestamp, plan, secrets_of,
 };
+use zk_probe::ProbeError;
 
 use super::banner;
 use super::binary::Binary;
@@ -167,11 +168,9 @@ impl Machine {
         let asked =
             self.supervisors.iter().filter(|(_, supervisor)| supervisor.running()).map(|(id, _)| async {
                 let at = self.layout.address(name, *id);
-                // The planner needs only the fact that a member does not answer. The reason is in the member's log.
-                Some((*id, zk_probe::member(&at.host, at.admin_port).await.ok()?))
+                (*id, zk_probe::member(&at.host, at.admin_port).await)
             });
-        let mut answers: BTreeMap<MemberId, ServerStatus> =
-            join_all(asked).await.into_iter().flatten().collect();
+        let mut answers: BTreeMap<MemberId, _> = join_all(asked).await.into_iter().collect();
         let members = self
             .supervisors
             .iter()
@@ -268,7 +267,14 @@ impl Machine {
     }
 }
 
-fn observed(supervisor: &Supervisor, server_status: Option<ServerStatus>) -> ObservedMember {
+fn observed(supervisor: &Supervisor, answer: Option<Result<ServerStatus, ProbeError>>) -> ObservedMember {
+    let (server_status, too_old) = match answer {
+        Some(Ok(server_status)) => (Some(server_status), None),
+        Some(Err(ProbeError::TooOld { version, .. })) => (None, Some(version)),
+        // The planner needs only the fact that a member does not answer. The reason is in the member's log.
+        Some(Err(_)) | None => (None, None),
+    };
+
     ObservedMember {
         uid: supervisor.uid().to_owned(),
         revision: supervisor.revision().clone(),
@@ -282,6 +288,7 @@ fn observed(supervisor: &Supervisor, server_status: Option<ServerStatus>) -> Obs
         unready: server_status.is_none().then(|| "it does not answer".to_owned()),
         server_ready: server_status.is_some(),
         server_status,
+        too_old,
         node: None,
     }
 }

@@ -10,6 +10,7 @@ pub(crate) mod observed;
 pub(crate) mod old_reports;
 pub(crate) mod server_status;
 pub(crate) mod stage_progress;
+pub(crate) mod too_old;
 pub(crate) mod upgrade;
 mod usable_secrets;
 pub(crate) mod view;

@@ -271,6 +271,8 @@ pub struct ObservedMember {
     pub server_ready: bool,
     /// The member's answer. None if it did not answer.
     pub server_status: Option<ServerStatus>,
+    /// The version of its server, if that has answered and is too old for this operator. It then has no server status.
+    pub too_old: Option<String>,
     /// The node that it runs on, if the platform reports one.
     pub node: Option<Node>,
 }

@@ -22,6 +22,7 @@ use super::loss::Loss;
 use super::memory_limit::TooSmall;
 use super::observed::{Node, Observed, ObservedMember, Process};
 use super::server_status::{ServerStatus, has_leader, is_promoted};
+use super::too_old::TooOld;
 use super::{stage_progress, upgrade};
 use crate::layout::Names;
 use crate::membership::{MemberId, Membership};
@@ -94,6 +95,8 @@ pub struct MemberView<'a> {
     pub outdated: bool,
     /// Its node or its volume, if it has lost one.
     pub loss: Option<Loss<'a>>,
+    /// The version of its server, if that is too old for this operator. Such a member counts as `Silent`.
+    pub too_old: Option<&'a str>,
 }
 
 /// The observed ensemble.
@@ -117,6 +120,8 @@ pub struct EnsembleView<'a> {
     pub non_members: Vec<MemberView<'a>>,
     /// Set if the data does not fit into the memory limit of the target revision.
     pub too_small: Option<TooSmall>,
+    /// Set if the members run, or the spec asks for, a server that this operator cannot manage.
+    pub too_old: Option<TooOld>,
 }
 
 impl<'a> EnsembleView<'a> {
@@ -136,6 +141,7 @@ impl<'a> EnsembleView<'a> {
             members: Vec::new(),
             non_members: Vec::new(),
             joined: BTreeSet::new(),
+            too_old: None,
         };
 
         // The health of each member depends on the leader, and the revisions that have joined depend on that health.
@@ -144,7 +150,15 @@ impl<'a> EnsembleView<'a> {
         let non_members = observed.members.keys().filter(|id| !view.membership.contains(**id));
         view.non_members = non_members.map(|id| view.assess(*id, observed, max_lag)).collect();
         view.joined = view.joined_revisions(ensemble);
+        let has_newer_quorum = view.synced_voters().len() >= view.membership.quorum();
+        view.too_old = TooOld::find(ensemble, observed, has_newer_quorum);
         view
+    }
+
+    /// Why the ensemble is on hold, if it is: see [`TooOld`].
+    pub(crate) fn hold(&self) -> Option<&str> {
+        let too_old = self.too_old.as_ref()?;
+        too_old.holds_ensemble.then_some(too_old.message.as_str())
     }
 
     /// Compares what was observed of `id` with the leader and the target revision.
@@ -171,9 +185,10 @@ impl<'a> EnsembleView<'a> {
 
         let outdated = pod.is_some_and(|pod| pod.revision != self.target);
         // A member that answers, or that the leader counts, works even if Kubernetes says that its node is down.
-        let is_heard = status.is_some() || self.counted(id);
+        let too_old = pod.and_then(|pod| pod.too_old.as_deref());
+        let is_heard = status.is_some() || too_old.is_some() || self.counted(id);
         let loss = Loss::of(id, observed, is_heard);
-        MemberView { id, name: self.names.of(id), voter, observed: pod, health, lag, outdated, loss }
+        MemberView { id, name: self.names.of(id), voter, observed: pod, health, lag, outdated, loss, too_old }
     }
 
     /// The server status of the leader, if exactly one member leads and is not `Foreign`.
@@ -541,13 +556,8 @@ fn answer(id: MemberId, member: &ObservedMember) -> Option<&ServerStatus> {
     }
 }
 
-/// The last completed revision. A status from before `lastCompleted` existed has `completedAt` instead.
 fn completed(ensemble: &ZkEnsemble) -> Option<Revision> {
-    let rollout = &ensemble.status.as_ref()?.rollout;
-    let revision = rollout.last_completed.as_ref();
-    revision
-        .or_else(|| rollout.completed_at.as_ref().map(|_| &rollout.revision))
-        .map(|text| Revision::recorded(text))
+    ensemble.status.as_ref()?.rollout.last_completed.as_deref().map(Revision::recorded)
 }
 
 fn leadership<'a>(membership: &Membership, observed: &'a Observed) -> Leadership<'a> {

@@ -77,10 +77,10 @@ pub(crate) struct Decision {
     pub(crate) waiting: Vec<(SubReconciler, String)>,
 }
 
-/// Asks each sub-reconciler that may run, in order, until one acts. It asks none while a user has paused the reconciliation.
+/// Asks each sub-reconciler that may run, in order, until one acts. It asks none during a pause or a hold.
 pub(crate) fn decide(context: &ReconcileContext<'_>) -> Decision {
     let mut decision = Decision::default();
-    if context.ensemble.reconciliation_paused() {
+    if context.ensemble.reconciliation_paused() || context.view.hold().is_some() {
         return decision;
     }
 

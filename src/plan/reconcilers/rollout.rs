@@ -244,6 +244,12 @@ impl<'a> RolloutPlanner<'a> {
             let message = "no member is started while spec.hibernate is true";
             return Rollout::idle(Phase::Hibernating, None, message);
         }
+        if let Some(why) = self.view.hold() {
+            return Rollout {
+                blocked_by: Some(Reason::ServerTooOld),
+                ..Rollout::idle(Phase::Stalled, None, why)
+            };
+        }
         if self.observed.membership.is_none() {
             return self.bootstrap();
         }

@@ -76,10 +76,15 @@ fn without_leader(context: &ReconcileContext<'_>) -> Verdict {
         member.server_status().is_some_and(|server| server.synced && server.leader_id.is_some())
     });
     let possible_quorum = followers.chain(view.unreachable()).filter(|member| member.voter).count();
-    if 2 * possible_quorum >= view.membership.voters.len()
-        && let Some(fault) = unreachable(view)
-    {
-        return Verdict::unknown(fault.reason, fault.message);
+    if 2 * possible_quorum >= view.membership.voters.len() {
+        if let Some(too_old) = &view.too_old
+            && view.all().any(|member| member.too_old.is_some())
+        {
+            return Verdict::unknown(Reason::ServerTooOld, &too_old.message);
+        }
+        if let Some(fault) = unreachable(view) {
+            return Verdict::unknown(fault.reason, fault.message);
+        }
     }
 
     // There is advice if so many voters have lost their data, or wait for absent ones, that the others are no quorum.
@@ -119,7 +124,9 @@ pub(super) fn unready(view: &EnsembleView<'_>) -> Option<Fault> {
 
 /// The members that the operator cannot reach, and what to check.
 pub(super) fn unreachable(view: &EnsembleView<'_>) -> Option<Fault> {
-    let pods = view.names.list(view.unreachable().map(|member| member.id));
+    // A server that is too old has answered, so the network is not at fault.
+    let silent = view.unreachable().filter(|member| member.too_old.is_none());
+    let pods = view.names.list(silent.map(|member| member.id));
     if pods.is_empty() {
         return None;
     }

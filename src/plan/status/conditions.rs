@@ -190,6 +190,9 @@ fn why_not_ready(
     diagnosis: &Diagnosis,
 ) -> Option<Fault> {
     let view = context.view;
+    if let Some(too_old) = diagnosis.summary(&[Reason::ServerTooOld]) {
+        return Some(too_old);
+    }
     let available = &diagnosis.available;
     if available.holds != Some(true) {
         return Some(Fault::new(available.reason, &available.message));

@@ -37,9 +37,10 @@ impl Diagnosis {
         decision: &Decision,
         lost: Option<&LostWrites>,
     ) -> Self {
-        let ReconcileContext { ensemble, observed, .. } = *context;
+        let ReconcileContext { ensemble, observed, view, .. } = *context;
         let available = availability::available(context);
         let mut findings = Vec::from_iter(lost.map(lost_writes::finding));
+        findings.extend(view.too_old.as_ref().map(|old| Finding::new(Reason::ServerTooOld, &old.message)));
 
         // The members of a hibernating ensemble are meant to be down. Only a backup without the last writes is a fault.
         let mut faults = if observed.hibernates(ensemble) {

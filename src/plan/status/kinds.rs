@@ -75,6 +75,7 @@ pub(super) const fn kind(reason: Reason) -> Option<ProblemKind> {
 
     match reason {
         Reason::NameTaken => row(Ready, Adapter, Urgent, 0),
+        Reason::ServerTooOld => row(Ready, Detailed, Urgent, 0),
         // During an ordinary election, the operator may see no leader, or an old one beside the new one.
         Reason::NoLeader => row(Available, Detailed, Urgent, MOMENT),
         Reason::QuorumLost => row(Available, Check, Urgent, MOMENT),

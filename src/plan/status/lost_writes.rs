@@ -32,9 +32,8 @@ pub(super) fn remember(
     let has_quorum = synced.len() >= view.membership.quorum();
 
     status.lost_writes.clone_from(&old.lost_writes);
-    // The status of an earlier operator has no `last_commit`. `known_commit` then takes its zxid, without `began_ms`.
     let mut known =
-        old.known_commit().and_then(|commit| Some(point(commit.zxid.parse().ok()?, commit.began_ms)));
+        old.last_commit.as_ref().and_then(|commit| Some(point(commit.zxid.parse().ok()?, commit.began_ms)));
     if has_quorum
         && let Some(committed) = known
         && let Some(found) = loss(&synced, committed)

@@ -64,6 +64,11 @@ fn failed_resync(member: &MemberView<'_>) -> Option<Finding> {
 }
 
 fn state_problem(context: &ReconcileContext<'_>, member: &MemberView<'_>) -> Option<Finding> {
+    // `ServerTooOld` names such members, and nothing else is known of them.
+    if member.too_old.is_some() {
+        return None;
+    }
+
     // No member of a new ensemble has joined yet, so only a failure is a problem. The operator records the `membership` once
     // the members have data.
     let is_new_ensemble = context.observed.membership.is_none();

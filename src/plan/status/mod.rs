@@ -145,7 +145,7 @@ fn figures_and_hints(
         backup: if ensemble.spec.backup.is_some() { old.backup.clone() } else { None },
         restore: old.restore.clone().or_else(|| restores.then(Default::default)),
 
-        // Only an earlier operator writes this.
+        // Only a stored status has this.
         awaited_zxid: None,
 
         // `status` fills in the rest.
@@ -205,7 +205,8 @@ fn configuration(membership: &Membership) -> ConfigurationStatus {
 /// The version of the members that answer. While they differ, the first and the last in the order of their texts.
 fn versions(view: &EnsembleView<'_>) -> Option<String> {
     let servers = view.members.iter().filter_map(MemberView::server_status);
-    let versions: BTreeSet<&str> = servers.map(|server| server.version.as_str()).collect();
+    let too_old = view.members.iter().filter_map(|member| member.too_old);
+    let versions: BTreeSet<&str> = servers.map(|server| server.version.as_str()).chain(too_old).collect();
     let lowest = *versions.first()?;
     let highest = *versions.last()?;
     Some(if lowest == highest { lowest.to_owned() } else { format!("{lowest}-{highest}") })

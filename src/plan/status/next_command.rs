@@ -39,8 +39,10 @@ pub(super) fn choose(context: &ReconcileContext<'_>, status: &ZkEnsembleStatus) 
     if context.ensemble.reconciliation_paused() {
         return advisor.plugin("To let the operator act again", "resume", None);
     }
-    // An ensemble that has no record of its members yet, or whose members are to stop, has no member to repair.
-    if context.observed.membership.is_none() || context.observed.hibernates(context.ensemble) {
+    // An ensemble that has no record of its members yet, whose members are to stop, or that is on hold, gets no repair.
+    let observed = context.observed;
+    if observed.membership.is_none() || observed.hibernates(context.ensemble) || context.view.hold().is_some()
+    {
         return advisor.acknowledge();
     }
 

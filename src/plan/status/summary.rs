@@ -53,6 +53,9 @@ pub fn of(ensemble: &ZkEnsemble, now: Timestamp) -> (Severity, &'static str) {
     if status.has_reason(ConditionType::Available, Reason::MembersUnreachable) {
         return (Severity::Bad, "not reachable");
     }
+    if status.has_reason(ConditionType::Available, Reason::ServerTooOld) {
+        return (Severity::Bad, "too old");
+    }
     if status.is_true(ConditionType::Available) {
         while_serving(status)
     } else {

@@ -1,7 +1,7 @@
 //! Decides who owns a member's PVC. Kubernetes deletes a PVC when its last owner is gone.
 //!
 //! With `reclaimPolicy: Delete` the owner is the resource, and with `Retain` there is none. A StatefulSet should not be the
-//! owner, because users delete it and expect the operator to create it again. One that an earlier operator made the owner stays
+//! owner, because users delete it and expect the operator to create it again. A stored one that is the owner stays
 //! so until its retention policy has changed.
 
 use k8s_openapi::api::apps::v1::StatefulSet;
@@ -51,8 +51,9 @@ pub fn claim_owners(
     owners
 }
 
-/// Whether an earlier operator made the set the owner of its PVCs.
-fn deletes_claims(set: &StatefulSet) -> bool {
+/// Whether the set owns its PVCs, as a stored one may.
+#[must_use]
+pub fn deletes_claims(set: &StatefulSet) -> bool {
     let policy = set.spec.as_ref().and_then(|spec| spec.persistent_volume_claim_retention_policy.as_ref());
     policy.is_some_and(|policy| policy.when_deleted.as_deref() == Some("Delete"))
 }

@@ -5,4 +5,4 @@ mod claim_owners;
 pub mod lost_pods;
 pub mod old_volumes;
 
-pub use self::claim_owners::claim_owners;
+pub use self::claim_owners::{claim_owners, deletes_claims};

@@ -36,6 +36,7 @@ mod sessions;
 mod status;
 mod storage_class;
 mod tls;
+mod too_old;
 mod unproven_templates;
 mod upgrade;
 mod view;

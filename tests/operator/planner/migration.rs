@@ -33,6 +33,7 @@ fn stopped(zxids: &[i64]) -> World {
         };
         let (revision, created_at) = (Revision::of(&ensemble), Timestamp::UNIX_EPOCH);
         let member = ObservedMember {
+            too_old: None,
             uid: String::new(),
             revision,
             process: Process::Running,

@@ -6,7 +6,7 @@ use zk_plan::{
     SelfCheck, ServerStatus, Zxid,
 };
 
-const ANSWER: &str = r#"{"command":"member","error":null,"version":"0.1.0","boot_id":"a1","my_id":1,"role":"leader",
+const ANSWER: &str = r#"{"command":"member","error":null,"version":"0.4.0","boot_id":"a1","my_id":1,"role":"leader",
 "leader_id":1,"accepted_epoch":3,"current_epoch":3,"accepted_epoch_disk":3,"current_epoch_disk":3,
 "epoch_files_error":null,"zxid_logged":"0x300000004","zxid_committed":"0x300000004","zxid_applied":"0x300000004",
 "synced":true,"voters":[1,2,3],"observers":[],"synced_voters":[1,2,3],"synced_observers":[],"sync_queue_depth":0,
@@ -124,6 +124,17 @@ async fn a_probe_brings_the_server_status_over_http() {
     let port = serve(format!("{head}{ANSWER}")).await;
     let server_status = zk_probe::member("127.0.0.1", port).await.expect("an answer");
     assert_eq!(server_status.role, Role::Leader);
+}
+
+#[tokio::test]
+async fn an_old_server_is_known_by_its_version_whatever_its_answer_lacks() {
+    let answer = r#"{"version":"0.3.0"}"#;
+    let port = serve(format!("HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{answer}", answer.len())).await;
+    let error = zk_probe::member("127.0.0.1", port).await;
+    assert!(
+        matches!(&error, Err(zk_probe::ProbeError::TooOld { version, .. }) if version == "0.3.0"),
+        "{error:?}"
+    );
 }
 
 #[tokio::test]

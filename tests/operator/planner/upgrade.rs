@@ -11,7 +11,7 @@ use crate::fake::{Fake, Quality, ensemble};
 /// An ensemble whose members run the template of an earlier operator.
 fn earlier() -> (Fake, Revision) {
     let mut fake = Fake::settled(ensemble(3, 1));
-    let release = Release::recorded(Some("0.0.9-0123456789"));
+    let release = Release::recorded(Some("0.4.9-0123456789"));
     let old = Revision::by(&release, &fake.ensemble, TransitionStage::tls(TransitionLevel::Off));
     fake.members.values_mut().for_each(|member| member.revision = old.clone());
     fake.joined.insert(old.clone());
@@ -98,15 +98,8 @@ fn a_setting_that_goes_back_to_its_first_default_reaches_the_members() {
 }
 
 #[test]
-fn an_ensemble_of_the_first_release_is_one_that_waits_too() {
-    let mut fake = Fake::settled(ensemble(3, 0));
-    let old =
-        Revision::by(&Release::recorded(None), &fake.ensemble, TransitionStage::tls(TransitionLevel::Off));
-    fake.members.values_mut().for_each(|member| member.revision = old.clone());
-    fake.joined.insert(old.clone());
-    let rollout = &mut fake.ensemble.status.as_mut().expect("a status").rollout;
-    rollout.revision = old.to_string();
-    (rollout.last_completed, rollout.last_completed_release) = (Some(old.to_string()), None);
+fn a_pinned_or_paused_ensemble_keeps_its_template() {
+    let (mut fake, _) = earlier();
     fake.upgrade_delay = Some(UpgradeDelay::Pinned);
     fake.run(40);
     assert_eq!(fake.log, Vec::<String>::new());
@@ -125,7 +118,7 @@ fn set_server_image(fake: &mut Fake, image: &str) -> Upgrade {
 
 #[test]
 fn another_repository_waits_for_its_turn_even_if_the_resource_names_a_version() {
-    for version in [None, Some("0.1.0")] {
+    for version in [None, Some("0.4.0")] {
         let mut zoo = ensemble(3, 0);
         zoo.spec.version = version.map(str::to_owned);
         let mut fake = Fake::settled(zoo);
@@ -146,7 +139,7 @@ fn another_repository_waits_for_its_turn_even_if_the_resource_names_a_version() 
 #[test]
 fn a_server_image_that_the_resource_overrides_restarts_no_member() {
     for (image, version, new) in
-        [(Some("own/zk:1"), None, "my-host/zk:2"), (None, Some("0.1.0"), "ghcr.io/zkensemble/zk-server:2")]
+        [(Some("own/zk:1"), None, "my-host/zk:2"), (None, Some("0.4.0"), "ghcr.io/zkensemble/zk-server:2")]
     {
         let mut zoo = ensemble(3, 0);
         (zoo.spec.image, zoo.spec.version) = (image.map(str::to_owned), version.map(str::to_owned));
@@ -160,10 +153,10 @@ fn a_server_image_that_the_resource_overrides_restarts_no_member() {
 #[test]
 fn a_pinned_ensemble_of_an_earlier_operator_moves_only_if_its_image_changes() {
     let (mut fake, _) = earlier();
-    fake.spec().version = Some("0.0.9".to_owned());
+    fake.spec().version = Some("0.4.9".to_owned());
     assert_eq!(set_server_image(&mut fake, "ghcr.io/zkensemble/zk-server"), Upgrade::Pinned);
     assert_eq!(set_server_image(&mut fake, "my-host/zk-server"), Upgrade::Due);
-    fake.spec().image = Some("ghcr.io/zkensemble/zk-server:0.0.9".to_owned());
+    fake.spec().image = Some("ghcr.io/zkensemble/zk-server:0.4.9".to_owned());
     assert_eq!(set_server_image(&mut fake, "my-host/zk-server"), Upgrade::Pinned);
 }
 

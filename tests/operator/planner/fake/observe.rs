@@ -115,6 +115,7 @@ impl Fake {
             },
             server_ready,
             server_status,
+            too_old: None,
             // Nodes 11 and 12 are in zone 1.
             node: (!self.local).then(|| Node {
                 name: self.node_name(id),
