@@ -3,8 +3,7 @@
 //! The operator does not compare the contents of an object, because Kubernetes may write a value in another form, such as `1`
 //! for `1000m`. It remembers a hash of the manifest that it applied, and the version that the object had afterwards. It applies
 //! the object again only if the hash differs (the wanted state has changed), or the version does (another client edited it).
-//! So an idle ensemble causes no writes, except that a new process applies each object once. An existing immutable object is never
-//! applied again.
+//! So an idle ensemble causes no writes, except that a new process applies each object once.
 //!
 //! Before the operator applies an object that the ensemble does not own yet, it checks that no foreign object has that name.
 
@@ -113,12 +112,6 @@ impl Applier {
             && last.manifest_hash == manifest_hash
             && live_version == Some(&last.version)
         {
-            return Ok(false);
-        }
-
-        // An immutable object stays as it is. It is a ConfigMap with the settings of one pod template, and those have the same
-        // meaning even if an earlier operator wrote them in another form.
-        if live_version.is_some() && manifest.body["immutable"] == true {
             return Ok(false);
         }
 

@@ -207,9 +207,7 @@ impl StepContext<'_> {
         // The plan has the settings that servers reload without a restart. If an earlier operator made the ConfigMap of this
         // revision, all other lines in it must stay as they are.
         let is_own_revision = self.cluster.renders(self.ensemble, &desired.revision);
-        let earlier_config = observation
-            .config(&desired.revision)
-            .filter(|config| !is_own_revision || config.immutable == Some(true));
+        let earlier_config = if is_own_revision { None } else { observation.config(&desired.revision) };
 
         let mut manifests = desired.manifests();
         for manifest in &mut manifests {

@@ -130,7 +130,7 @@ impl Cluster {
         let mut ensemble = self.with_last_status(ensemble, memory, now).await?;
         // `kubectl rollout restart` marks a StatefulSet. The planner learns of that through the status.
         let sets = self.cache.sets(&namespaced_name(&ensemble));
-        templates::record_restart(&mut ensemble, &self.release, &sets, now);
+        templates::record_restart(&mut ensemble, &sets, now);
 
         let (observation, mut plan) = self.decide(&ensemble, memory, now).await?;
         plan.status.lost_pods = memory.searches.update(self, &ensemble, &plan.status.lost_pods, &observation);

@@ -7,7 +7,7 @@ use kube::api::{Api, ListParams};
 use serde_json::Value;
 use zk_crd::{KUBECTL_RESTARTED_AT, ZkEnsemble};
 use zk_plan::template::objects::{Component, REVISION, selector_text};
-use zk_plan::{Release, Revision, Timestamp, TransitionStage};
+use zk_plan::{Revision, Timestamp};
 
 use super::apply::controller;
 use super::{Cluster, Error};
@@ -19,8 +19,8 @@ pub(super) fn held(set: &StatefulSet) -> Option<Revision> {
 }
 
 /// Records in the status that `kubectl rollout restart` has marked the template of one of the `sets`. That changes the
-/// revision. An annotation that is older than an hour does not count, because an earlier operator has ignored it.
-pub(super) fn record_restart(ensemble: &mut ZkEnsemble, own: &Release, sets: &[StatefulSet], now: Timestamp) {
+/// revision. An annotation that is older than an hour does not count: a restored StatefulSet must not restart the members.
+pub(super) fn record_restart(ensemble: &mut ZkEnsemble, sets: &[StatefulSet], now: Timestamp) {
     let marked = |set: &StatefulSet| {
         controller(&set.metadata).filter(|owner| Some(&owner.uid) == ensemble.metadata.uid.as_ref())?;
         let annotations = set.spec.as_ref()?.template.metadata.as_ref()?.annotations.as_ref()?;
@@ -29,22 +29,12 @@ pub(super) fn record_restart(ensemble: &mut ZkEnsemble, own: &Release, sets: &[S
         let asked = ensemble.spec.pod_template.annotations.get(KUBECTL_RESTARTED_AT) == Some(text);
         Timestamp::from_second(text.parse::<Timestamp>().ok()?.as_second()).ok().filter(|_| !asked)
     };
-    let Some((time, status)) = sets.iter().filter_map(marked).max().zip(ensemble.status.as_ref()) else {
-        return;
-    };
-    if status.rollout.restarted_at.as_ref().is_some_and(|before| before.0 >= time) {
-        return;
-    }
-    let mut with_restart = ensemble.clone();
-    with_restart.status.get_or_insert_default().rollout.restarted_at = Some(Time(time));
-    // An older definition of the resource drops the time from the status. The revision still shows it.
-    let (rollout, revision) = (&status.rollout, Revision::recorded(&status.rollout.revision));
-    let releases = [own, &Release::recorded(rollout.last_completed_release.as_deref())];
-    let honoured = releases
-        .iter()
-        .any(|release| Revision::by(release, &with_restart, TransitionStage::of(&revision)) == revision);
-    if honoured || now.duration_since(time).as_secs().abs() < 3600 {
-        *ensemble = with_restart;
+    let Some(time) = sets.iter().filter_map(marked).max() else { return };
+    let Some(status) = &mut ensemble.status else { return };
+
+    let is_new = status.rollout.restarted_at.as_ref().is_none_or(|before| before.0 < time);
+    if is_new && now.duration_since(time).as_secs().abs() < 3600 {
+        status.rollout.restarted_at = Some(Time(time));
     }
 }
 

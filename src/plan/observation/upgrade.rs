@@ -54,14 +54,13 @@ pub fn upgrade(ensemble: &ZkEnsemble, observed: &Observed) -> Upgrade {
 /// tag. If the repository changes, the members move, because the old one may go away.
 fn is_pinned(ensemble: &ZkEnsemble, new: &Release) -> bool {
     let spec = &ensemble.spec;
-    spec.is_pinned() && completed_release(ensemble).image.of(spec) == new.image.of(spec)
+    spec.is_pinned()
+        && completed_release(ensemble).is_some_and(|old| old.image.of(spec) == new.image.of(spec))
 }
 
-/// The release of the last template that all members ran. A status without that field stands for the operator's first release.
-fn completed_release(ensemble: &ZkEnsemble) -> Release {
-    Release::recorded(
-        ensemble.status.as_ref().and_then(|status| status.rollout.last_completed_release.as_deref()),
-    )
+/// The release of the last template that all members ran.
+fn completed_release(ensemble: &ZkEnsemble) -> Option<Release> {
+    ensemble.status.as_ref()?.rollout.last_completed_release.as_deref().map(Release::recorded)
 }
 
 /// Whether the last status shows an upgrade that began and is not complete.
@@ -85,7 +84,7 @@ fn kept(ensemble: &ZkEnsemble, stage: TransitionStage) -> Option<Revision> {
     let rollout = &ensemble.status.as_ref()?.rollout;
     // The revision that the old release gives the present resource. It equals the recorded one only if neither the resource's
     // part of the template nor the stage has changed.
-    let kept = Revision::by(&completed_release(ensemble), ensemble, stage);
+    let kept = Revision::by(&completed_release(ensemble)?, ensemble, stage);
     (rollout.last_completed.as_deref() == Some(kept.as_str())).then_some(kept)
 }
 

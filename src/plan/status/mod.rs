@@ -236,7 +236,7 @@ fn rollout_status(context: &ReconcileContext<'_>, before: &RolloutStatus) -> Rol
         last_completed = Some(&view.target);
         release =
             upgrade::release_of(ensemble, observed, &view.target, before.last_completed_release.as_deref());
-        completed_release = Some(Release::recorded(release.as_deref()));
+        completed_release = release.as_deref().map(Release::recorded);
     }
 
     RolloutStatus {

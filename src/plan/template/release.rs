@@ -22,23 +22,11 @@ use super::transition::TransitionStage;
 pub struct Release {
     /// The image of zk-server for resources that name none.
     pub image: ServerImage,
-    /// A hash of everything else that the operator adds. Empty for the first operators, which recorded none.
+    /// A hash of everything else that the operator adds.
     pub(crate) template: String,
 }
 
-/// The release of the first operators, which recorded none.
-const FIRST: &str = "0.1.0-";
-
-/// The hashes of the releases whose members always announced their client addresses.
-const ANNOUNCING: [&str; 2] = ["", "287d86daca"];
-
 impl Release {
-    /// Whether members of this release stop announcing their client addresses if `spec.service` is external. Only then does the
-    /// template depend on that field.
-    pub(crate) fn hides_client_addresses(&self) -> bool {
-        !ANNOUNCING.contains(&self.template.as_str())
-    }
-
     /// The release of this operator with the default image.
     #[must_use]
     pub fn own() -> &'static Self {
@@ -57,8 +45,8 @@ impl Release {
 
     /// Reads a release from the text in a status.
     #[must_use]
-    pub fn recorded(text: Option<&str>) -> Self {
-        let (image, template) = text.unwrap_or(FIRST).rsplit_once('-').unwrap_or_default();
+    pub fn recorded(text: &str) -> Self {
+        let (image, template) = text.rsplit_once('-').unwrap_or_default();
         Self { image: ServerImage::recorded(image), template: template.to_owned() }
     }
 }
@@ -118,16 +106,14 @@ mod tests {
     #[test]
     fn a_release_is_read_as_it_was_written() {
         let private = Release::with("my-host:5000/zk-server:1.0-rc.1".parse().expect("an image"));
-        for release in
-            [Release::own().clone(), Release::recorded(None), Release::recorded(Some("1.0-rc.1-0a")), private]
-        {
-            assert_eq!(Release::recorded(Some(&release.to_string())), release);
+        for release in [Release::own().clone(), Release::recorded("1.0-rc.1-0a"), private] {
+            assert_eq!(Release::recorded(&release.to_string()), release);
         }
     }
 
-    /// Earlier operators read what follows the last `-` as the template, and the rest as a tag of the default repository.
+    /// Operator 0.4.0 reads what follows the last `-` as the template, and the rest as a tag of the default repository.
     #[test]
-    fn the_text_has_the_form_that_earlier_operators_read() {
+    fn the_text_has_the_form_that_0_4_0_reads() {
         let text = |image: &str| Release::with(image.parse().expect("an image")).to_string();
         let template = &Release::own().template;
         assert_eq!(text("ghcr.io/zkensemble/zk-server:1.0-rc.1"), format!("1.0-rc.1-{template}"));

@@ -41,7 +41,7 @@ impl ServerImage {
         Self { repository: repository.to_owned(), tag: tag.to_owned() }
     }
 
-    /// The text for a status. It leaves out the default repository, as operators without `--server-image` expect.
+    /// The text for a status. It leaves out the default repository, as the stored statuses do.
     pub(super) fn record(&self) -> String {
         if self.repository == REPOSITORY { self.tag.clone() } else { self.to_string() }
     }

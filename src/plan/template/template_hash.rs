@@ -101,10 +101,8 @@ impl Revision {
             hash_amounts(&mut hash, "request", resources.requests.as_ref());
         }
 
-        // The first operators hashed `spec.podTemplate` as the user wrote it. Later ones ignore a change of notation.
-        let is_first_release = release.template.is_empty();
-        let pod_template = &ensemble.spec.pod_template;
-        let pod_template = if is_first_release { pod_template.clone() } else { normal_form(pod_template) };
+        // A change of notation is no change of the template.
+        let pod_template = normal_form(&ensemble.spec.pod_template);
         if pod_template != PodTemplate::default() {
             // Serialising plain data with string keys cannot fail. If it did, all such templates would have the same
             // revision.
@@ -123,19 +121,16 @@ impl Revision {
             hash.field(&time.0.as_second().to_string());
         }
 
-        // The first operators hashed none of these fields.
-        if !is_first_release {
-            hash.field(&release.template);
-            for key in restored_defaults(ensemble) {
-                if settings.has(key) {
-                    hash.field(key);
-                }
+        hash.field(&release.template);
+        for key in restored_defaults(ensemble) {
+            if settings.has(key) {
+                hash.field(key);
             }
-            hash.field(&ensemble.spec.rollout.drain_seconds.to_string());
-            // `resources: {}` means no requests. Without that field, the operator's default requests apply.
-            hash.field(if ensemble.spec.resources.is_some() { "resources" } else { "" });
         }
-        if release.hides_client_addresses() && ensemble.spec.service.is_external() {
+        hash.field(&ensemble.spec.rollout.drain_seconds.to_string());
+        // `resources: {}` means no requests. Without that field, the operator's default requests apply.
+        hash.field(if ensemble.spec.resources.is_some() { "resources" } else { "" });
+        if ensemble.spec.service.is_external() {
             hash.field("external");
         }
 

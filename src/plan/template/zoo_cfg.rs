@@ -27,7 +27,7 @@ use crate::layout::{
 };
 use crate::membership::{MemberId, Membership};
 
-/// The defaults of the first release of the operator. A user may override them in `spec.config`.
+/// The defaults that every revision hashes, so they must not change. A user may override them in `spec.config`.
 ///
 /// This table and [`FIXED`] must not change. The revisions of all releases contain them, so a change would look like an
 /// edit of every resource, and all ensembles would restart at once. Use [`LATER_DEFAULTS`].
@@ -79,7 +79,7 @@ fn shared_settings<'a>(
     settings
 }
 
-/// The shared settings as the first release wrote them. A revision hashes this form, so a new default does not look like an edit
+/// The shared settings without the later defaults. A revision hashes this form, so a new default does not look like an edit
 /// of the resource.
 pub(crate) fn first_settings(ensemble: &ZkEnsemble) -> BTreeMap<&str, &str> {
     shared_settings(ensemble, &[])

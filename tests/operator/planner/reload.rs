@@ -81,7 +81,7 @@ fn the_way_back_from_a_broken_template_touches_only_the_broken_member() {
 fn an_ensemble_that_waits_for_the_template_of_a_new_operator_reloads_meanwhile() {
     let (mut fake, revision) = reloaded();
     (fake.release, fake.upgrade_delay) =
-        (Release::recorded(Some("9.0.0-0123456789")), Some(UpgradeDelay::Starting));
+        (Release::recorded("9.0.0-0123456789"), Some(UpgradeDelay::Starting));
     fake.limit_connections("200");
     let planned = fake.run(30);
     assert!(planned.status.is_true(ConditionType::Ready) && fake.log.is_empty(), "{:#?}", fake.log);

@@ -11,7 +11,7 @@ use crate::fake::{Fake, Quality, ensemble};
 /// An ensemble whose members run the template of an earlier operator.
 fn earlier() -> (Fake, Revision) {
     let mut fake = Fake::settled(ensemble(3, 1));
-    let release = Release::recorded(Some("0.4.9-0123456789"));
+    let release = Release::recorded("0.4.9-0123456789");
     let old = Revision::by(&release, &fake.ensemble, TransitionStage::tls(TransitionLevel::Off));
     fake.members.values_mut().for_each(|member| member.revision = old.clone());
     fake.joined.insert(old.clone());
@@ -73,7 +73,7 @@ fn a_change_of_the_resource_waits_for_no_other_ensemble() {
 /// Fault: a new default changed these revisions too. All ensembles seemed edited and restarted at once, pinned ones included.
 #[test]
 fn the_revisions_of_0_4_0_stay_the_same() {
-    let release = Release::recorded(Some("0.4.0-391768c4b9"));
+    let release = Release::recorded("0.4.0-391768c4b9");
     let protected =
         "tls: { client: { secretName: certs }, quorum: { secretName: certs } }, auth: { secretName: users }";
     let tuned = "version: 0.4.0, config: { tickTime: '500' }, resources: { limits: { memory: 1Gi } }, \

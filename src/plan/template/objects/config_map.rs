@@ -49,18 +49,13 @@ pub(super) fn template(desired_state: &DesiredState<'_>) -> Manifest {
 
 /// Puts `settings`, which members reload, into `manifest`. Does nothing unless that is the ConfigMap of a revision.
 ///
-/// `kept` is the existing ConfigMap, if an earlier operator made it, or if it is immutable. This operator may render other
+/// `kept` is the existing ConfigMap, if an earlier operator made it. This operator may render other
 /// lines, so those of `kept` take the place of the rendered ones.
 pub fn put_settings(manifest: &mut Manifest, settings: &Reloaded, kept: Option<&ConfigMap>) {
     let Some(rendered) = manifest.body["data"][SETTINGS].as_str() else { return };
     let kept_text = kept.and_then(|kept| kept.data.as_ref()?.get(SETTINGS));
     let text = kept_text.map_or(rendered, String::as_str);
     manifest.body["data"][SETTINGS] = settings.put_into(text).unwrap_or_else(|| text.to_owned()).into();
-
-    // Kubernetes does not let an immutable ConfigMap become mutable again.
-    if kept.is_some_and(|kept| kept.immutable == Some(true)) {
-        manifest.body["immutable"] = true.into();
-    }
 }
 
 /// The ConfigMap with the members, and with the record once there is one.

@@ -58,7 +58,7 @@ fn is_service_of_member(ensemble: &ZkEnsemble, suffix: &str, object: &ObjectMeta
     let Some(id) = suffix.strip_prefix("-member-") else { return false };
     let Ok(id) = id.parse() else { return false };
 
-    // Earlier operators set no such label, and made the Service only for `perMember`. Without either, a user has made it.
+    // A stored Service that was made for `perMember` may lack the label. Without either, a user has made it.
     let is_of_operator =
         label(object, labels::MEMBER).is_some() || ensemble.spec.service.per_member.is_some();
     is_of_operator && Membership::wanted(&ensemble.spec).contains(MemberId(id))

@@ -45,7 +45,7 @@ pub fn lasting_hints(status: &ZkEnsembleStatus) -> ZkEnsembleStatus {
     }
 }
 
-/// Reads the copy back. None if an earlier operator wrote the ConfigMap.
+/// Reads the copy back. None if the ConfigMap has none.
 ///
 /// # Errors
 /// The copy cannot be read.
