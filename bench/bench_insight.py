@@ -32,6 +32,7 @@ from bench_figures import RATE, Figures
 from bench_scale import FILL_STEP, MULTI, WINDOW_MS, Scale, p99_ms, remove, setting
 from bench_servers import BEFORE, LOAD, Builds, scratch, some_of
 from zkharness.load import Report, faultless
+from zkharness.logins import chroot_request
 from zkharness.servers import OURS, Member, wait_until
 
 PARTS = ("viewer", "flood", "unused")
@@ -119,7 +120,7 @@ class Insight(Scale):
 
     def flood(self) -> None:
         member, secs, limit = self.fresh(), self.arguments.secs, self.arguments.limit
-        chroot = {"ensure": {"path": "/flood", "owner": FLOODER, "acl": [], "quota": {}, "limits": {"requests_per_second": limit}}}
+        chroot = chroot_request("/flood", FLOODER, limits={"requests_per_second": limit})
         headers = {"Authorization": f"Bearer {self.token}", "Content-Type": "application/json"}
         build_opener(ProxyHandler({})).open(Request(f"http://127.0.0.1:{self.admin_port}/operator/chroot", json.dumps(chroot).encode(), headers), timeout=30).close()
         floods = []

@@ -177,15 +177,14 @@ pub struct ZkNodeStatus {
     /// The `resourceVersion` of the Secret whose password is in force.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret_version: Option<String>,
-    /// Internal to the operator: a hash of the credentials in force. It includes the token of the ensemble, so it does not help to
-    /// guess the password.
+    /// Internal to the operator: a stored status may have this hash of the credentials. The operator removes it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub credentials_fingerprint: Option<String>,
     /// When the previous password stops working. Absent if only the present one works.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub previous_password_valid_until: Option<Time>,
     /// `Ready` is true when the path, its credentials, its quota and its limits are in force. Otherwise its reason is
-    /// `NotApplied`, `QuotaRefused`, `LimitsRefused`, or `PathVanished` if the path was gone and the operator created it
+    /// `NotApplied`, `QuotaRefused`, `LoginRefused`, or `PathVanished` if the path was gone and the operator created it
     /// again. `Adopted` is true if the resource took over a path that existed. `ForeignQuota` appears while a path above or
     /// below has a quota. `Stalled` appears if the ensemble refuses a part of the spec, or after 10 minutes of `NotApplied`.
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]

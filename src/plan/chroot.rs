@@ -6,7 +6,7 @@
 //! namespace to which the ensemble grants a path.
 //!
 //! A resource *is set up*, or *owns its path*, once a reconcile has put it in force. It has *adopted* a path that existed before.
-//! The servers keep a *record* of the resource that has each chroot, its *claimant*. Older servers keep none.
+//! The servers keep a *record* of the resource that has each chroot, its *claimant*. A chroot in stored data may have none.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -39,11 +39,7 @@ pub const CREDENTIALS_LABEL: &str = "zkensemble.dev/credentials";
 pub struct Applied {
     pub connection: String,
     pub secret_version: Option<String>,
-    pub fingerprint: String,
-    /// `None` if the server is too old to tell.
-    pub state: Option<ChrootState>,
-    /// The server is too old for `spec.limits`. The rest is in force.
-    pub limits_refused: bool,
+    pub state: ChrootState,
     /// See [`login_refusal`].
     pub login_refusal: Option<String>,
 }
@@ -158,14 +154,14 @@ pub fn check_secret(node: &ZkNode, name: &str, labels: &BTreeMap<String, String>
     ))
 }
 
-/// The Secret that the resource may use without the label, because an earlier operator has used it for the present spec. The
+/// The Secret that the resource may use without the label, because its stored status shows that it has used it for the present spec. The
 /// first reconcile records it. Empty if there is none.
 fn unlabelled_secret(node: &ZkNode) -> String {
     if let Some(recorded) = node.status.as_ref().and_then(|status| status.unlabelled_secret.clone()) {
         return recorded;
     }
 
-    // An older definition of the resource drops the record. So a failed reconcile must not count as a use.
+    // A failed reconcile is no use.
     let was_applied = node.condition("Ready").is_some_and(|ready| {
         ready.holds() == Some(true) && ready.observed_generation == node.metadata.generation
     });
@@ -180,7 +176,7 @@ fn unlabelled_secret(node: &ZkNode) -> String {
 fn is_stalled(ready: &Condition, now: Timestamp) -> bool {
     const DEADLINE_SECONDS: i64 = 600;
     let is_late = now.duration_since(ready.last_transition_time.0).as_secs() >= DEADLINE_SECONDS;
-    let is_refused = ["QuotaRefused", "LimitsRefused", "LoginRefused"].contains(&ready.reason.as_str());
+    let is_refused = ["QuotaRefused", "LoginRefused"].contains(&ready.reason.as_str());
     ready.holds() == Some(false) && (is_late || is_refused)
 }
 
@@ -271,7 +267,7 @@ pub fn connection(node: &ZkNode, ensemble: &ZkEnsemble) -> BTreeMap<String, Stri
     data
 }
 
-/// Whether two ConfigMaps lead to the same chroot. One may be from before a scaling, or from an operator that listed no members.
+/// Whether two ConfigMaps lead to the same chroot. One may be from before a scaling, or a stored one without the members.
 #[must_use]
 pub fn is_same_connection(one: &BTreeMap<String, String>, other: &BTreeMap<String, String>) -> bool {
     let lasts = |(key, _): &(&String, &String)| !key.starts_with(MEMBERS_KEY);
@@ -295,7 +291,7 @@ pub fn claimant(node: &ZkNode) -> Claimant {
     Claimant { name: format!("{namespace}/{name}"), set_up_since_ms }
 }
 
-/// The limits to send to the servers. None if the resource sets no limit, so that older servers take the request.
+/// The limits to send to the servers. None if the resource sets no limit.
 #[must_use]
 pub fn limits(node: &ZkNode) -> Option<ApplicationLimits> {
     let spec = node.spec.limits?;
@@ -311,39 +307,6 @@ pub fn limits(node: &ZkNode) -> Option<ApplicationLimits> {
 /// The schema of the resource has a minimum of 1 for a limit. A lower value that still arrives counts as 1.
 fn at_least_one(limit: Option<i64>) -> Option<u64> {
     Some(limit?.max(1).unsigned_abs())
-}
-
-/// Tells whether `USER:PASSWORD` has changed. The hash includes the ensemble's random `token`, so a reader of the status
-/// cannot test a guess of the password.
-#[must_use]
-pub fn fingerprint(node: &ZkNode, token: &str, owner: &str) -> String {
-    let uid = node.metadata.uid.as_deref().unwrap_or_default();
-    DigestAlgorithm::Sha256.id(&format!("sha256:{token}:{uid}:{owner}"))
-}
-
-/// Refuses a change of the password on a server without records. Such a server changes only the ACL of the chroot itself, so
-/// neither the old nor the new password would reach all nodes.
-///
-/// # Errors
-/// The credentials are not those in force. The version of the Secret counts too, because a new token changes the
-/// fingerprint.
-pub fn check_secret_for_old_server(
-    node: &ZkNode,
-    version: Option<&str>,
-    fingerprint: &str,
-) -> Result<(), String> {
-    let Some(status) = &node.status else { return Ok(()) };
-    let Some(in_force) = status.secret_version.as_deref() else { return Ok(()) };
-
-    let has_same_credentials = status.credentials_fingerprint.as_deref() == Some(fingerprint);
-    if has_same_credentials || version == Some(in_force) {
-        return Ok(());
-    }
-    Err(format!(
-        "spec.secretName: version {in_force} of the Secret stays in force, because the servers of ensemble {} are \
-         too old to change a password: update their image, or put the earlier username and password back",
-        node.spec.ensemble
-    ))
 }
 
 /// The reason and the text of the warning that the user needs after a reconcile, if any.
@@ -401,14 +364,13 @@ pub fn status(node: &ZkNode, result: &Result<Applied, String>, now: Timestamp) -
     };
 
     // The API server keeps whole seconds.
-    let until =
-        applied.state.as_ref().and_then(|state| Timestamp::from_second(state.previous_until_ms? / 1000).ok());
+    let until = applied.state.previous_until_ms.and_then(|ms| Timestamp::from_second(ms / 1000).ok());
     ZkNodeStatus {
         observed_generation,
         connection_string: Some(applied.connection.clone()),
         unlabelled_secret,
         secret_version: applied.secret_version.clone(),
-        credentials_fingerprint: Some(applied.fingerprint.clone()),
+        credentials_fingerprint: None,
         previous_password_valid_until: until.map(Time),
         conditions,
     }
@@ -442,7 +404,7 @@ fn conditions(node: &ZkNode, result: &Result<Applied, String>, now: Timestamp) -
     let mut conditions = vec![ready.clone()];
 
     let path = &node.spec.path;
-    if let Ok(Applied { state: Some(state), .. }) = result {
+    if let Ok(Applied { state, .. }) = result {
         conditions.push(if state.adopted {
             condition(ADOPTED, true, "PathAdopted", adoption(path))
         } else {
@@ -465,26 +427,16 @@ fn conditions(node: &ZkNode, result: &Result<Applied, String>, now: Timestamp) -
 /// The reason and the message of the gravest problem that a reconcile has left, although it succeeded.
 fn why_not_ready(node: &ZkNode, applied: &Applied) -> Option<(&'static str, String)> {
     // A path that has vanished comes first, because the application's data is gone.
-    if let Some(state) = &applied.state
-        && state.created
-        && let Some(warning) = warning(node, state)
+    if applied.state.created
+        && let Some(warning) = warning(node, &applied.state)
     {
         return Some(warning);
     }
     if let Some(why) = &applied.login_refusal {
         return Some(("LoginRefused", why.clone()));
     }
-    if let Some(why) = applied.state.as_ref().and_then(|state| state.quota_refusal.as_ref()) {
-        return Some(("QuotaRefused", format!("spec.{why}")));
-    }
-    if applied.limits_refused {
-        let why = "are too old for limits: update their image, or remove the field";
-        return Some((
-            "LimitsRefused",
-            format!("spec.limits: the servers of ensemble {} {why}", node.spec.ensemble),
-        ));
-    }
-    None
+    let why = applied.state.quota_refusal.as_ref()?;
+    Some(("QuotaRefused", format!("spec.{why}")))
 }
 
 #[cfg(test)]
@@ -493,7 +445,7 @@ mod tests {
 
     use super::*;
 
-    /// As the operator without records left it, and with the version of its Secret.
+    /// A stored resource whose chroot has no record.
     fn node() -> ZkNode {
         let metadata =
             json!({ "name": "app", "namespace": "team", "creationTimestamp": "1970-01-01T00:00:07Z" });
@@ -507,9 +459,7 @@ mod tests {
         let applied = Applied {
             connection: "zoo:2181/app".to_owned(),
             secret_version: None,
-            fingerprint: String::new(),
-            state: Some(state),
-            limits_refused: false,
+            state,
             login_refusal: None,
         };
         ZkNode { status: Some(status(node, &Ok(applied), Timestamp::UNIX_EPOCH)), ..node.clone() }
@@ -578,23 +528,6 @@ mod tests {
             ..ApplicationLimits::default()
         };
         assert_eq!(with(json!({ "bytesPerSecond": 9, "sessions": 2 })), Some(some));
-    }
-
-    #[test]
-    fn a_resource_whose_limits_are_refused_has_its_path_and_is_not_ready() {
-        let connection = "zoo:2181/app".to_owned();
-        let applied = Applied {
-            connection,
-            secret_version: None,
-            fingerprint: String::new(),
-            state: None,
-            limits_refused: true,
-            login_refusal: None,
-        };
-        let status = status(&ZkNode { status: None, ..node() }, &Ok(applied), Timestamp::UNIX_EPOCH);
-        let ready = &status.conditions[0];
-        assert_eq!((ready.status.as_str(), ready.reason.as_str()), ("False", "LimitsRefused"));
-        assert!(ready.message.starts_with("spec.limits: ") && status.connection_string.is_some());
     }
 
     /// Fault: the resource was ready, and each login with its Secret failed.

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 /// How long a replaced password works, unless the request says otherwise: one day.
 pub const PREVIOUS_PASSWORD_SECONDS: u32 = 86_400;
 
-/// A request. It can be repeated. It has no `Debug`, because it may hold a password.
+/// A request. It can be repeated. It has no `Debug`, because it holds the hash of a password.
 ///
 /// A server refuses a request or a field that it does not know with the status 422, and so never ignores a guard.
 #[derive(Serialize, Deserialize)]
@@ -17,27 +17,20 @@ pub enum ChrootRequest {
     Ensure(Chroot),
     /// Delete a subtree and its quota, if the claimant created it.
     Reclaim(Reclaim),
-    /// Delete this node, all below it, and its quota. Only a server that refuses [`Self::Reclaim`] needs it.
-    Delete(String),
 }
 
 /// The wanted state of a subtree.
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Chroot {
     pub path: String,
     /// The `digest` identity that gets all permissions: `USER:HASH`, with SHA-1.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub identity: Option<String>,
-    /// In place of `identity`, its `USER:PASSWORD`. Earlier servers and operators know only this field.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub owner: Option<String>,
+    pub identity: String,
     /// Further entries.
     pub acl: Vec<AclEntry>,
     /// Limits by their names in `zookeeper_limits`, such as `countHardLimit`. Empty for no quota.
     pub quota: BTreeMap<String, i64>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub claimant: Option<Claimant>,
+    pub claimant: Claimant,
     /// How long the identity before this one keeps its permissions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub previous_password_seconds: Option<u32>,
@@ -88,7 +81,7 @@ pub struct AclEntry {
 pub struct ChrootAnswer {
     /// How many changes the member made. A large deletion needs several requests, and is complete when this is zero.
     pub changes: usize,
-    pub state: Option<ChrootState>,
+    pub state: ChrootState,
 }
 
 /// The subtree after a request.

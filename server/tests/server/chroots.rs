@@ -34,14 +34,9 @@ impl Server {
             .expect("answer")
     }
 
-    /// Without `more`, this is the request of an operator that names no resource. Returns the state.
-    fn ensure(&self, path: &str, owner: &str, mut more: Value) -> Value {
-        for (key, value) in
-            [("path", json!(path)), ("owner", json!(owner)), ("acl", json!([])), ("quota", json!({}))]
-        {
-            more[key] = value;
-        }
-        let (status, answer) = self.post(&json!({ "ensure": more }));
+    /// Returns the state.
+    fn ensure(&self, path: &str, owner: &str, more: Value) -> Value {
+        let (status, answer) = self.post(&ensure_request(path, owner, more));
         assert_eq!(status, 200, "{answer}");
         answer["state"].clone()
     }
@@ -80,6 +75,16 @@ fn private(path: &str) -> Request {
 
 fn create(client: &mut Client, path: &str) {
     client.call(OpCode::Create, &private(path)).expect("create");
+}
+
+/// The operator's request for the resource `a/app`. The fields of `more` override the others.
+fn ensure_request(path: &str, owner: &str, more: Value) -> Value {
+    let identity = DigestAlgorithm::Sha1.id(owner);
+    let mut chroot = json!({ "path": path, "identity": identity, "acl": [], "quota": {}, "claimant": { "name": "a/app" } });
+    for (key, value) in more.as_object().expect("fields") {
+        chroot[key] = value.clone();
+    }
+    json!({ "ensure": chroot })
 }
 
 fn claimed_by(name: &str) -> Value {
@@ -180,9 +185,7 @@ fn a_new_resource_takes_over_only_a_persistent_node() {
         ("/ephemeral/below", "/ephemeral is an ephemeral node"),
         ("/container", "/container is a container node"),
     ] {
-        let claimant = json!({ "name": "a/own" });
-        let chroot = json!({ "path": path, "owner": "app:x", "acl": [], "quota": {}, "claimant": claimant });
-        let (status, answer) = server.post(&json!({ "ensure": chroot }));
+        let (status, answer) = server.post(&ensure_request(path, "app:x", claimed_by("a/own")));
         assert!(status == 400 && answer.to_string().contains(cause), "{path}: {status} {answer}");
     }
     server.ensure("/container/below", "app:x", claimed_by("a/below"));
@@ -197,8 +200,6 @@ fn a_resource_deletes_only_a_path_that_it_created() {
     let server = Server::new();
     let (own, other) = (json!({ "name": "a/own" }), json!({ "name": "b/own" }));
     server.member.client().create("/theirs", b"data").expect("create");
-    server.ensure("/theirs", "app:x", json!({}));
-    assert_eq!(server.post(&json!({ "delete": "/theirs" })).0, 400);
     assert_eq!(server.ensure("/theirs", "app:x", claimed_by("a/own"))["adopted"], true);
     assert!(!server.reclaim("/theirs", &own, false) && server.reclaim("/theirs", &own, true));
 
@@ -250,9 +251,8 @@ fn no_client_deletes_the_chroot_of_another() {
 /// A request of the present operator, with a hard limit of znodes. Returns the state.
 fn limit(server: &Server, path: &str, owner: &str, count: Option<i64>) -> Value {
     let quota = count.map_or(json!({}), |count| json!({ "countHardLimit": count }));
-    let chroot =
-        json!({ "path": path, "identity": DigestAlgorithm::Sha1.id(owner), "acl": [], "quota": quota });
-    let answers = (0..5).map(|_| server.post(&json!({ "ensure": chroot })));
+    let request = ensure_request(path, owner, json!({ "quota": quota }));
+    let answers = (0..5).map(|_| server.post(&request));
     let (status, answer) =
         { answers }.find(|(_, answer)| answer["state"]["unfinished"] != true).expect("an end");
     assert_eq!(status, 200, "{answer}");

@@ -11,7 +11,7 @@ use kube::{Resource as _, ResourceExt as _};
 use serde_json::json;
 use tracing::{info, warn};
 use zk_crd::{NodeReclaimPolicy, ZkEnsemble, ZkNode};
-use zk_member_api::{AclEntry, ApplicationLimits, Chroot, ChrootAnswer, ChrootRequest, ChrootState, Reclaim};
+use zk_member_api::{AclEntry, Chroot, ChrootAnswer, ChrootRequest, ChrootState, Reclaim};
 use zk_plan::chroot::Applied;
 use zk_plan::template::objects::{MANAGER, admin_secret, member_of_pod, token_secret_name};
 use zk_plan::{Layout, POD_ADMIN_PORT, Timestamp, chroot};
@@ -27,7 +27,6 @@ const FINALIZER: &str = "zkensemble.dev/delete-data";
 const REQUESTS_MAX: usize = 20;
 /// How long a terminating namespace waits for the deletion of znodes.
 const MAX_WAIT_SECONDS: i64 = 120;
-const TOO_OLD: &str = "the servers are too old for the request: update their image";
 
 impl Cluster {
     /// Brings `node` to its wanted state, and publishes the result. `all` are all resources. Returns whether it is done.
@@ -57,6 +56,7 @@ impl Cluster {
             let mut patch = json!({ "status": status });
             // A merge patch removes a field only if it is null.
             patch["status"]["previousPasswordValidUntil"] = json!(status.previous_password_valid_until);
+            patch["status"]["credentialsFingerprint"] = json!(status.credentials_fingerprint);
             api.patch_status(&node.name_any(), &PatchParams::default(), &Patch::Merge(patch)).await?;
         }
         Ok(result.is_ok())
@@ -187,20 +187,7 @@ impl Cluster {
         );
         let leader = self.leader(&ensemble).await?;
         let (owner, secret_version) = self.credentials(node).await?;
-        let fingerprint = chroot::fingerprint(node, &leader.token, &owner);
-        let limits = chroot::limits(node);
-        let mut state = self.ensure(&leader, node, &owner, limits).await?;
-        let limits_refused = state.is_none() && limits.is_some();
-        if limits_refused {
-            state = self.ensure(&leader, node, &owner, None).await?;
-        }
-        if state.is_none() {
-            chroot::check_secret_for_old_server(node, secret_version.as_deref(), &fingerprint)
-                .map_err(|why| anyhow!(why))?;
-            send(&leader, node, &ChrootRequest::Ensure(Chroot { owner: Some(owner), ..wanted(node)? }))
-                .await?
-                .context(TOO_OLD)?;
-        }
+        let state = self.ensure(&leader, node, &owner).await?;
         if present.filter(is_ours).and_then(|map| map.data).as_ref() != Some(&data) {
             let metadata = json!({ "name": name, "ownerReferences": [node.controller_owner_ref(&())] });
             let map = json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data });
@@ -208,38 +195,21 @@ impl Cluster {
         }
         let connection = data.get(chroot::CONNECTION_KEY).cloned().unwrap_or_default();
         let login_refusal = chroot::login_refusal(node, &ensemble);
-        Ok(Applied { connection, secret_version, fingerprint, state, limits_refused, login_refusal })
+        Ok(Applied { connection, secret_version, state, login_refusal })
     }
 
-    /// Returns `None`, and changes nothing, if the server keeps no records of chroots, or does not know `limits`.
-    async fn ensure(
-        &self,
-        leader: &AdminPort,
-        node: &ZkNode,
-        owner: &str,
-        limits: Option<ApplicationLimits>,
-    ) -> anyhow::Result<Option<ChrootState>> {
-        let request = ChrootRequest::Ensure(Chroot {
-            identity: Some(chroot::identity(owner)),
-            claimant: Some(chroot::claimant(node)),
-            previous_password_seconds: node
-                .spec
-                .previous_password_seconds
-                .map(|seconds| seconds.max(0).unsigned_abs()),
-            limits,
-            ..wanted(node)?
-        });
+    /// Brings the chroot to its wanted state. `owner` is `USER:PASSWORD`, of which only the hash is sent.
+    async fn ensure(&self, leader: &AdminPort, node: &ZkNode, owner: &str) -> anyhow::Result<ChrootState> {
+        let request = ChrootRequest::Ensure(wanted(node, owner)?);
         for _ in 0..REQUESTS_MAX {
-            match send(leader, node, &request).await?.and_then(|answer| answer.state) {
-                Some(state) if state.unfinished => {}
-                Some(state) => {
-                    if let Some((reason, note)) = chroot::warning(node, &state) {
-                        self.warn(node, reason, note).await;
-                    }
-                    return Ok(Some(state));
-                }
-                None => return Ok(None),
+            let state = send(leader, node, &request).await?.state;
+            if state.unfinished {
+                continue;
             }
+            if let Some((reason, note)) = chroot::warning(node, &state) {
+                self.warn(node, reason, note).await;
+            }
+            return Ok(state);
         }
         bail!("spec.secretName: the operator is still changing the ACLs of the znodes for the new password")
     }
@@ -300,25 +270,20 @@ impl Cluster {
         self.check_path(node, &ensemble, all).await?;
         let leader = self.leader(&ensemble).await?;
         let (path, delete_adopted) = (&node.spec.path, node.spec.delete_adopted);
-        let mut request = ChrootRequest::Reclaim(Reclaim {
+        let request = ChrootRequest::Reclaim(Reclaim {
             path: path.clone(),
             claimant: chroot::claimant(node),
             delete_adopted,
         });
         for _ in 0..REQUESTS_MAX {
-            match send(&leader, node, &request).await? {
-                Some(ChrootAnswer { state: Some(ChrootState { adopted: true, .. }), .. }) => {
-                    let note =
-                        format!("the znodes of {path} stay, because this ZkNode did not create the path");
-                    self.warn(node, "DataRetained", note).await;
-                    return Ok(());
-                }
-                Some(ChrootAnswer { changes: 0, .. }) => return Ok(()),
-                Some(_) => {}
-                None if delete_adopted => request = ChrootRequest::Delete(path.clone()),
-                None => bail!(
-                    "{TOO_OLD}, or set spec.deleteAdopted to delete {path} without a proof that this ZkNode created it"
-                ),
+            let answer = send(&leader, node, &request).await?;
+            if answer.state.adopted {
+                let note = format!("the znodes of {path} stay, because this ZkNode did not create the path");
+                self.warn(node, "DataRetained", note).await;
+                return Ok(());
+            }
+            if answer.changes == 0 {
+                return Ok(());
             }
         }
         bail!("more znodes are left")
@@ -359,8 +324,7 @@ fn message(error: anyhow::Error) -> String {
     error.downcast().map_or_else(|error| format!("{error:#}"), |error| api_message(&error))
 }
 
-/// The fields that every server knows.
-fn wanted(node: &ZkNode) -> anyhow::Result<Chroot> {
+fn wanted(node: &ZkNode, owner: &str) -> anyhow::Result<Chroot> {
     let entries = node.spec.acl.iter().cloned();
     let acl =
         entries.map(|entry| AclEntry { scheme: entry.scheme, id: entry.id, permissions: entry.permissions });
@@ -368,19 +332,19 @@ fn wanted(node: &ZkNode) -> anyhow::Result<Chroot> {
         path: node.spec.path.clone(),
         acl: acl.collect(),
         quota: serde_json::from_value(json!(node.spec.quota))?,
-        ..Chroot::default()
+        identity: chroot::identity(owner),
+        claimant: chroot::claimant(node),
+        previous_password_seconds: node
+            .spec
+            .previous_password_seconds
+            .map(|seconds| seconds.max(0).unsigned_abs()),
+        limits: chroot::limits(node),
     })
 }
 
-/// Returns `None` if the server does not know the request or one of its fields.
-async fn send(
-    leader: &AdminPort,
-    node: &ZkNode,
-    request: &ChrootRequest,
-) -> anyhow::Result<Option<ChrootAnswer>> {
+async fn send(leader: &AdminPort, node: &ZkNode, request: &ChrootRequest) -> anyhow::Result<ChrootAnswer> {
     let answer = match leader.chroot(request).await {
         Ok(answer) => answer,
-        Err(ProbeError::Status { status: StatusCode::UNPROCESSABLE_ENTITY, .. }) => return Ok(None),
         Err(ProbeError::Status { status: StatusCode::BAD_REQUEST, detail, .. }) => bail!("spec.{detail}"),
         Err(error) => bail!("{error}"),
     };
@@ -392,7 +356,7 @@ async fn send(
             "znodes changed"
         );
     }
-    Ok(Some(answer))
+    Ok(answer)
 }
 
 /// Whether the deletion of `node` waits for the operator.

@@ -17,6 +17,7 @@ from kazoo.security import CREATOR_ALL_ACL
 from zkharness import wire
 from zkharness.certificates import Authority, options
 from zkharness.clients import client
+from zkharness.logins import chroot_request
 from zkharness.ports import free_port
 from zkharness.proxy import Proxy
 from zkharness.servers import OURS, Ensemble, Member, wait_until
@@ -72,10 +73,10 @@ def configure(ensemble: Ensemble, row: frozenset[str], folder: Path, authority: 
 
 
 def ensure_chroot(port: int, row: frozenset[str]) -> None:
-    chroot: dict[str, Any] = {"path": "/app", "owner": "app:secret", "acl": [], "quota": {"countHardLimit": 40} if "quota" in row else {}}
+    chroot: dict[str, Any] = {"quota": {"countHardLimit": 40} if "quota" in row else {}}
     chroot |= {"limits": {"watches": 3, "requests_per_second": 500, "sessions": 5}} if "limits" in row else {}
     headers = {"Authorization": "Bearer the-token", "Content-Type": "application/json"}
-    urlopen(Request(f"http://127.0.0.1:{port}/operator/chroot", json.dumps({"ensure": chroot}).encode(), headers), timeout=30).close()
+    urlopen(Request(f"http://127.0.0.1:{port}/operator/chroot", json.dumps(chroot_request("/app", "app:secret", **chroot)).encode(), headers), timeout=30).close()
 
 
 def refuses(act: Any) -> bool:

@@ -1,11 +1,20 @@
 """An ensemble on this machine that requires the passwords of chroots, as the production example does."""
 
+import base64
+import hashlib
 import json
 from urllib.request import Request, urlopen
 
 from . import wire
 from .ports import free_port
 from .servers import Ensemble, Member
+
+
+def chroot_request(path: str, login: str, **more: object) -> dict[str, object]:
+    """What the operator sends to `/operator/chroot` for a `ZkNode` whose Secret has `login`, which is USER:PASSWORD."""
+    user = login.split(":")[0]
+    identity = f"{user}:{base64.b64encode(hashlib.sha1(login.encode()).digest()).decode()}"
+    return {"ensure": {"path": path, "identity": identity, "acl": [], "quota": {}, "claimant": {"name": f"prod{path}"}, **more}}
 
 
 class Logins:
@@ -21,7 +30,7 @@ class Logins:
 
     def give(self, path: str, login: str) -> None:
         """As the operator does for a `ZkNode`. An earlier password expires at once."""
-        body = json.dumps({"ensure": {"path": path, "owner": login, "acl": [], "quota": {}, "previous_password_seconds": 0}}).encode()
+        body = json.dumps(chroot_request(path, login, previous_password_seconds=0)).encode()
         headers = {"Authorization": "Bearer the-token", "Content-Type": "application/json"}
         urlopen(Request(f"http://127.0.0.1:{self.admin_ports[self.ensemble.leader()]}/operator/chroot", body, headers), timeout=30).close()
 

@@ -9,6 +9,7 @@ import pytest
 from kazoo.exceptions import QuotaExceededError
 from scene import PASSWORD, Scene, flooding, login
 from zkharness.clients import client
+from zkharness.logins import chroot_request
 from zkharness.manual import command
 from zkharness.servers import wait_until
 
@@ -17,8 +18,7 @@ SHED = "/commands/shed_connections"
 
 def limit(zoo: Scene, user: str, **limits: int) -> None:
     """Does what the operator does for a ZkNode with `spec.limits`."""
-    chroot = {"path": f"/{user}", "owner": f"{user}:{PASSWORD}", "acl": [], "quota": {}, "limits": limits, "claimant": {"name": f"prod/{user}"}}
-    status, answer = zoo.post(zoo.ensemble.leader(), "/operator/chroot", {"ensure": chroot})
+    status, answer = zoo.post(zoo.ensemble.leader(), "/operator/chroot", chroot_request(f"/{user}", f"{user}:{PASSWORD}", limits=limits))
     assert status == 200, answer
 
     def in_force() -> bool:

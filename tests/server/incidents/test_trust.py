@@ -15,6 +15,7 @@ from kazoo.security import CREATOR_ALL_ACL, OPEN_ACL_UNSAFE, make_digest_acl_cre
 from scene import PASSWORD, Scene, login
 from zkharness import wire
 from zkharness.clients import client
+from zkharness.logins import chroot_request
 from zkharness.servers import OURS, Ensemble, Member, wait_until
 
 RECORDS = "/zookeeper/chroots"
@@ -23,8 +24,7 @@ RESUME_WATCHES = 0x7A6B
 
 
 def ensure(scene: Scene, path: str, user: str, **more: Any) -> dict[str, Any]:
-    request = {"path": path, "owner": f"{user}:{PASSWORD}", "acl": [], "quota": {}, **more}
-    status, answer = scene.post(scene.ensemble.leader(), "/operator/chroot", {"ensure": request})
+    status, answer = scene.post(scene.ensemble.leader(), "/operator/chroot", chroot_request(path, f"{user}:{PASSWORD}", **more))
     assert status == 200, answer
     return dict(answer["state"])
 

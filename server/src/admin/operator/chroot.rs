@@ -25,8 +25,6 @@ pub(super) async fn change(
 ) -> Result<Json<ChrootAnswer>, OperatorRefusal> {
     require_serving(&admin).await?;
     remove_planted(&admin).await?;
-    let from_earlier_operator =
-        matches!(&request, ChrootRequest::Ensure(chroot) if chroot.identity.is_none());
     let (tree, rules) = (admin.tree(), admin.config.peer.rules.clone());
     // A walk over a large subtree must not hold up the probes on this thread.
     let writes = spawn_blocking(move || writes(&tree, &request, &rules, wall_ms())).await;
@@ -36,11 +34,7 @@ pub(super) async fn change(
         let written = timeout(LIMIT, carry_out(&admin, &writes)).await;
         written.map_err(|_| OperatorRefusal::unavailable("the ensemble did not answer in time"))??;
     }
-    // Such an operator shows only errors to its user.
-    if let Some(why) = writes.state.quota_refusal.clone().filter(|_| from_earlier_operator) {
-        return Err(OperatorRefusal::invalid(why));
-    }
-    Ok(Json(ChrootAnswer { changes, state: Some(writes.state) }))
+    Ok(Json(ChrootAnswer { changes, state: writes.state }))
 }
 
 async fn remove_planted(admin: &Admin) -> Result<(), OperatorRefusal> {

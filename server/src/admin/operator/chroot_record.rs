@@ -14,7 +14,7 @@ use zk_member_api::{ApplicationLimits, Claimant};
 const PREVIOUS_MAX: usize = 16;
 /// Of those, so many work at a time. The operator has replaced the others before the record forgets them.
 const VALID_MAX: usize = 4;
-/// The creator, if the request came from an operator that names no resource.
+/// The creator in a stored or reconstructed record that names no resource.
 const UNNAMED: &str = "";
 
 /// The data of the record, as JSON.
@@ -73,8 +73,8 @@ impl Record {
     }
 
     /// The record as `claimant` would have it: for a node that exists, or that the request creates.
-    pub(super) fn claimed(tree: &DataTree, path: &str, claimant: Option<&Claimant>, now_ms: i64) -> Self {
-        let name = claimant.map_or(UNNAMED, |claimant| &claimant.name);
+    pub(super) fn claimed(tree: &DataTree, path: &str, claimant: &Claimant, now_ms: i64) -> Self {
+        let Claimant { name, set_up_since_ms } = claimant;
         let Some(node) = tree.node(path) else {
             return Self {
                 creator: Some(name.to_owned()),
@@ -84,13 +84,11 @@ impl Record {
         };
         let mut record =
             Self::stored(tree, path).unwrap_or_else(|| Self::reconstructed(tree, path, name, node, now_ms));
-        if let Some(Claimant { set_up_since_ms, .. }) = claimant {
-            record.owner_is_foreign &= set_up_since_ms.is_none();
-            let in_its_time = set_up_since_ms.is_some_and(|since| node.stat().ctime >= since);
-            let created =
-                record.creator.is_some_and(|creator| creator == name || creator == UNNAMED && in_its_time);
-            record.creator = created.then(|| name.to_owned());
-        }
+        record.owner_is_foreign &= set_up_since_ms.is_none();
+        let in_its_time = set_up_since_ms.is_some_and(|since| node.stat().ctime >= since);
+        let created =
+            record.creator.is_some_and(|creator| creator == *name || creator == UNNAMED && in_its_time);
+        record.creator = created.then(|| name.to_owned());
         record
     }
 

@@ -37,9 +37,7 @@ pub(super) fn writes(
     rules: &Rules,
     now_ms: i64,
 ) -> Result<Writes, String> {
-    let (ChrootRequest::Ensure(Chroot { path, .. })
-    | ChrootRequest::Reclaim(Reclaim { path, .. })
-    | ChrootRequest::Delete(path)) = request;
+    let (ChrootRequest::Ensure(Chroot { path, .. }) | ChrootRequest::Reclaim(Reclaim { path, .. })) = request;
     validate_path(path).map_err(|error| format!("path: {error}"))?;
     if path == "/" || top(path) == Some("zookeeper") || path.len() > PATH_MAX {
         return Err(format!(
@@ -51,16 +49,10 @@ pub(super) fn writes(
     };
     match request {
         ChrootRequest::Ensure(chroot) => ensure(tree, chroot, rules, now_ms),
-        ChrootRequest::Reclaim(reclaim) if !reclaim.delete_adopted && adopted(Some(&reclaim.claimant)) => {
+        ChrootRequest::Reclaim(reclaim) if !reclaim.delete_adopted && adopted(&reclaim.claimant) => {
             Ok(Writes { state: ChrootState { adopted: true, ..ChrootState::default() }, ..Writes::default() })
         }
-        // The operator that sends this request cannot tell its user that the data stays, except by an error.
-        ChrootRequest::Delete(_) if adopted(None) => {
-            Err("reclaimPolicy: nothing proves that this ZkNode created the path".to_owned())
-        }
-        ChrootRequest::Reclaim(_) | ChrootRequest::Delete(_) => {
-            Ok(Writes { rest: erase(tree, path), ..Writes::default() })
-        }
+        ChrootRequest::Reclaim(_) => Ok(Writes { rest: erase(tree, path), ..Writes::default() }),
     }
 }
 
@@ -85,7 +77,7 @@ fn ensure(tree: &DataTree, chroot: &Chroot, rules: &Rules, now_ms: i64) -> Resul
     check_lifetime(tree, chroot)?;
     let mut acl = acl(chroot, rules)?;
     let period_ms = i64::from(chroot.previous_password_seconds.unwrap_or(PREVIOUS_PASSWORD_SECONDS)) * 1000;
-    let mut record = Record::claimed(tree, path, chroot.claimant.as_ref(), now_ms);
+    let mut record = Record::claimed(tree, path, &chroot.claimant, now_ms);
     record.hand_to(acl[0].id.id.to_string(), now_ms, period_ms);
     record.limits = chroot.limits;
     let guests = acl[1..]
@@ -120,10 +112,8 @@ fn check_lifetime(tree: &DataTree, chroot: &Chroot) -> Result<(), String> {
     let Some((nearest, node)) = upwards.find_map(|path| Some((path, tree.node(path)?))) else {
         return Ok(());
     };
-    // A container or TTL node works while it has children, so an application that has one keeps it. A request without a
-    // claimant does not tell whether the resource has the path already.
-    let in_use = chroot.claimant.as_ref().is_none_or(|claimant| claimant.set_up_since_ms.is_some())
-        || tree.node(&chroot_record(path)).is_some();
+    // A container or TTL node works while it has children, so an application that has one keeps it.
+    let in_use = chroot.claimant.set_up_since_ms.is_some() || tree.node(&chroot_record(path)).is_some();
     let cause = match node.ephemeral_type() {
         EphemeralType::Session(_) => "an ephemeral node, which cannot have children",
         EphemeralType::Void => return Ok(()),
@@ -161,16 +151,11 @@ fn acl(chroot: &Chroot, rules: &Rules) -> Result<Vec<Acl>, String> {
     let digest = rules.digest_algorithm.ok_or(
         "secretName: the ensemble has DigestAuthenticationProvider.enabled=false: remove that setting",
     )?;
-    let owner = match (&chroot.identity, &chroot.owner) {
-        (Some(identity), _) if digest == DigestAlgorithm::Sha1 => identity.clone(),
-        (None, Some(owner)) => digest.id(owner),
-        _ => {
-            return Err(
-                "secretName: the request has no identity for the digestAlg of the ensemble".to_owned()
-            );
-        }
-    };
-    let mut all = vec![Acl { perms: perms::ALL, id: id("digest", &owner) }];
+    if digest != DigestAlgorithm::Sha1 {
+        return Err("secretName: the request has no identity for the digestAlg of the ensemble".to_owned());
+    }
+
+    let mut all = vec![Acl { perms: perms::ALL, id: id("digest", &chroot.identity) }];
     for (index, entry) in chroot.acl.iter().enumerate() {
         let granted = perms::LETTERS.iter().filter(|(letter, _)| entry.permissions.contains(*letter));
         all.push(Acl { perms: granted.map(|(_, bit)| bit).sum(), id: id(&entry.scheme, &entry.id) });
