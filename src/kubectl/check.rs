@@ -78,7 +78,7 @@ fn words(ensemble: &ZkEnsemble, pod: &str, output: Option<OutputFormat>) -> Vec<
 fn ensure_room(member: &MemberStatus, answers: &[(&str, MemoryAnswer)]) -> anyhow::Result<()> {
     let pod = &member.name;
     let known: Vec<(&str, MemoryStatus)> =
-        answers.iter().filter_map(|(name, answer)| Some((*name, (*answer.as_ref().ok()?)?))).collect();
+        answers.iter().filter_map(|(name, answer)| Some((*name, *answer.as_ref().ok()?))).collect();
     // A member that cannot load its files has no tree, and the checker may still build one from them.
     let Some(largest) = known.iter().map(|(_, memory)| *memory).max_by_key(|memory| memory.data_bytes) else {
         // Only a member that has joined has something to lose.
@@ -110,8 +110,7 @@ fn ensure_room(member: &MemberStatus, answers: &[(&str, MemoryAnswer)]) -> anyho
     Ok(())
 }
 
-/// The memory of a member. None if its server is too old to report it.
-type MemoryAnswer = anyhow::Result<Option<MemoryStatus>>;
+type MemoryAnswer = anyhow::Result<MemoryStatus>;
 
 async fn memory(cluster: &Cluster, scope: &Scope, pod: &str) -> MemoryAnswer {
     let answer = forward::read(cluster, scope, pod, POD_ADMIN_PORT, zk_probe::PATH).await?;
@@ -164,11 +163,8 @@ mod tests {
     /// The refusal to check `zoo-0`, if the members have a limit of 256 MiB and report this many MiB of data.
     fn refusal(data: [Option<u64>; 2]) -> Option<String> {
         let [own, other] = data.map(|data| {
-            Ok(data.map(|data| MemoryStatus {
-                limit_bytes: 256 << 20,
-                data_bytes: data << 20,
-                ..MemoryStatus::default()
-            }))
+            let data = data.ok_or_else(|| anyhow::anyhow!("no answer"))?;
+            Ok(MemoryStatus { limit_bytes: 256 << 20, data_bytes: data << 20, ..MemoryStatus::default() })
         });
         ensure_room(&first(true), &[("zoo-0", own), ("zoo-1", other)]).err().map(|error| error.to_string())
     }
@@ -188,7 +184,7 @@ mod tests {
 
     #[test]
     fn a_check_that_does_not_fit_beside_the_member_is_refused() {
-        for fits in [[Some(60), Some(60)], [Some(0), Some(120)], [None, None]] {
+        for fits in [[Some(60), Some(60)], [Some(0), Some(120)]] {
             assert_eq!(refusal(fits), None, "{fits:?}");
         }
         for too_large in [[Some(80), Some(80)], [None, Some(80)], [Some(0), Some(160)]] {

@@ -234,7 +234,7 @@ pub(super) enum Command {
     /// List the retained data on the members' volumes, such as the files from before a resync.
     ///
     /// When a member replaces or repairs its data, it keeps the previous files, so that you can inspect them. `discard` deletes them.
-    /// An older server lists only its directories kept-*. The exit code is 1 if a member does not answer.
+    /// The exit code is 1 if a member does not answer.
     Aside {
         /// The name of the ZkEnsemble.
         name: String,

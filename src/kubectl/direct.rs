@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{anyhow, ensure};
 use futures::future::join_all;
-use zk_plan::{POD_ADMIN_PORT, ServerStatus, discard_command, set_aside};
+use zk_plan::{POD_ADMIN_PORT, ServerStatus};
 use zk_probe::{AdminAction, ProbeError};
 use zk_text::Plain;
 
@@ -27,7 +27,7 @@ pub(super) async fn list(cluster: &Cluster, scope: &Scope, name: &str) -> anyhow
     let mut all = BTreeMap::new();
     for (member, answer) in members.iter().zip(answers) {
         match answer {
-            Ok((.., server_status)) => all.extend([(&member.name, set_aside(&server_status))]),
+            Ok((.., server_status)) => all.extend([(&member.name, server_status.set_aside)]),
             Err(error) => eprintln!("{}", Plain(&format!("{} does not answer: {error:#}", member.name))),
         }
     }
@@ -56,19 +56,10 @@ pub(super) async fn discard(
     let pod = &member(&ensemble, word)?.name;
     let token = token(cluster, name).await?;
     let (_forward, port, server_status) = ask(cluster, scope, pod).await?;
-    let is_listed = set_aside(&server_status).iter().any(|one| one.name == item);
-    let is_old = server_status.set_aside.is_none();
-    ensure!(
-        !is_old || !is_listed,
-        "the server of {pod} is too old to discard a history: run `{}`",
-        discard_command(&ensemble, pod, &server_status, item)
-    );
-    ensure!(is_old || is_listed, "{pod} has no {item}: {} lists its retained data", hint(&ensemble, "aside"));
-    let action = if is_old {
-        AdminAction::Purge { quarantine: Some(item.to_owned()) }
-    } else {
-        AdminAction::Discard { name: item.to_owned() }
-    };
+    let is_listed = server_status.set_aside.iter().any(|one| one.name == item);
+    ensure!(is_listed, "{pod} has no {item}: {} lists its retained data", hint(&ensemble, "aside"));
+
+    let action = AdminAction::Discard { name: item.to_owned() };
     let answer = send(port, &token, &action).await.map_err(|why| anyhow!("{pod}: {why}"))?;
     match scope.output {
         Some(_) => println!("{answer}"),

@@ -85,15 +85,9 @@ fn last_restart(status: &ZkEnsembleStatus) -> Option<&str> {
 
 fn of_restart(asked: &ZkEnsemble, status: &ZkEnsembleStatus, value: &str) -> Progress {
     let rollout = &status.rollout;
-    let is_accepted = match status.renewed_at {
-        // A later request includes this one.
-        Some(_) => {
-            last_restart(status) == Some(value)
-                || last_restart(status) != asked.status.as_ref().and_then(last_restart)
-        }
-        // An earlier operator shows the request only by a new revision.
-        None => asked.status.as_ref().is_none_or(|before| before.rollout.revision != rollout.revision),
-    };
+    // A later request includes this one.
+    let is_accepted = last_restart(status) == Some(value)
+        || last_restart(status) != asked.status.as_ref().and_then(last_restart);
     let why =
         status.condition(ConditionType::Progressing).map(|found| found.message.as_str()).unwrap_or_default();
     if !is_accepted {

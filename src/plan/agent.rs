@@ -68,7 +68,7 @@ pub struct OldVolume {
 pub struct AgentReport {
     /// Why the last attempt failed, with the field and the remedy.
     pub problem: Option<String>,
-    /// Whether that problem is that the agent reaches no member, or not the leader. An agent of an earlier release does not say.
+    /// Whether that problem is that the agent reaches no member, or not the leader. None without a problem.
     pub is_unreachable: Option<bool>,
     pub backup: Option<BackupStatus>,
     /// Whether the agent knows what can be restored. Until then, `backup` is incomplete.

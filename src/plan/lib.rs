@@ -62,7 +62,7 @@ pub use crate::observation::observed::{
     AdmissionRefusal, MemberServices, Node, NodeCapacity, Observed, ObservedMember, OldEnsemble,
     OldPodEnding, Process, UpgradeDelay, Volume, VolumeLimits,
 };
-pub use crate::observation::server_status::{ServerStatus, discard_command, set_aside};
+pub use crate::observation::server_status::ServerStatus;
 pub use crate::observation::too_old::TooOld;
 pub use crate::observation::upgrade::{Upgrade, upgrade, was_upgrading};
 pub use crate::observation::view::{EnsembleView, Leadership, MemberHealth, MemberView};

@@ -8,10 +8,8 @@ use futures::stream::{self, BoxStream};
 use futures::{Stream, StreamExt as _, TryStreamExt as _};
 use http_body_util::{BodyExt as _, Limited, StreamBody};
 use hyper::body::{Frame, Incoming};
-use hyper::header::DATE;
-use hyper::{Method, Response, StatusCode};
+use hyper::{Method, Response};
 use k8s_openapi::jiff::Timestamp;
-use k8s_openapi::jiff::fmt::rfc2822::DateTimeParser;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
@@ -58,16 +56,11 @@ pub async fn download<T: DeserializeOwned>(host: &str, port: u16, path: &str) ->
 }
 
 impl AdminPort {
-    /// The clock of the member and its last zxid, as soon as that is beyond `zxid` or `wait` has passed. An older server
-    /// answers at once, with whole seconds and without a zxid.
+    /// The clock of the member and its last zxid, as soon as that is beyond `zxid` or `wait` has passed.
     ///
     /// # Errors
     /// The member refused, or did not answer.
-    pub async fn position(
-        &self,
-        zxid: Zxid,
-        wait: Duration,
-    ) -> Result<(Timestamp, Option<Zxid>), ProbeError> {
+    pub async fn position(&self, zxid: Zxid, wait: Duration) -> Result<(Timestamp, Zxid), ProbeError> {
         #[derive(Deserialize)]
         struct Position {
             clock_ms: i64,
@@ -75,17 +68,9 @@ impl AdminPort {
         }
         let wait = wait.min(WAIT_MAX);
         let path = format!("/operator/position?beyond={zxid}&wait_ms={}", wait.as_millis());
-        let answer = self.exchange(Method::GET, &path, stream::empty(), wait + super::TIMEOUT * 2).await?;
-        let date =
-            answer.headers().get(DATE).and_then(|date| DateTimeParser::new().parse_timestamp(date).ok());
-        match (answer.status(), date) {
-            (StatusCode::NOT_FOUND, Some(date)) => Ok((date, None)),
-            (StatusCode::OK, _) => {
-                let Position { clock_ms, zxid } = self.json(answer).await?;
-                Ok((Timestamp::from_millisecond(clock_ms).unwrap_or(Timestamp::MAX), Some(zxid)))
-            }
-            _ => Err(self.refusal(answer).await),
-        }
+        let answer = self.send(Method::GET, &path, stream::empty(), wait + super::TIMEOUT * 2).await?;
+        let Position { clock_ms, zxid } = self.json(answer).await?;
+        Ok((Timestamp::from_millisecond(clock_ms).unwrap_or(Timestamp::MAX), zxid))
     }
 
     async fn json<T: DeserializeOwned>(&self, answer: Response<Incoming>) -> Result<T, ProbeError> {

@@ -111,7 +111,7 @@ groups:
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#dataunusable
 
       - alert: DigestMismatch
-        # A server of an earlier release has no doubt, but only a count that lasts until its restart.
+        # A member under a Java leader has no doubt, but only a count that lasts until its restart.
         expr: |
           (
             max by (namespace, ensemble, member, pod) (zkensemble:member_problem{reason="DataInDoubt"})

@@ -37,10 +37,10 @@ impl<Id> ServerStatus<Id> {
         matches!(self.role, Role::Leader | Role::Standalone)
     }
 
-    /// The used share of the data disk, from 0 to 100. None if the member does not report it.
+    /// The used share of the data disk, from 0 to 100. None until the member has measured its disk.
     #[must_use]
     pub fn disk_used_percent(&self) -> Option<u64> {
-        let (free, total) = (self.disk_free_bytes?, self.disk_total_bytes?);
+        let (free, total) = (self.disk_free_bytes, self.disk_total_bytes);
         (total > 0).then(|| 100 - (free.min(total) / (total / 100).max(1)).min(100))
     }
 
@@ -54,10 +54,7 @@ impl<Id> ServerStatus<Id> {
             return DiskState::Critical;
         }
 
-        let is_nearly_full = match (self.disk_free_bytes, self.disk_total_bytes) {
-            (Some(free), Some(total)) if total > 0 => free < SMALL.min(total / 20),
-            _ => false,
-        };
+        let is_nearly_full = self.disk_free_bytes < SMALL.min(self.disk_total_bytes / 20);
         match self.disk_state {
             DiskState::Unknown if is_nearly_full => DiskState::Low,
             reported => reported,
@@ -87,9 +84,9 @@ impl<Id> ServerStatus<Id> {
     /// Whether a resync has begun long ago, and no data arrives. A full disk is a problem of its own.
     #[must_use]
     pub fn resync_hangs(&self) -> bool {
-        // An earlier server reports no transfer. It has no `set_aside` either.
-        let limit_ms = if self.set_aside.is_some() { 30_000 } else { 600_000 };
-        let is_late = self.resync.as_ref().is_some_and(|resync| resync.decided_ms_ago > limit_ms);
+        const LIMIT_MS: u64 = 30_000;
+
+        let is_late = self.resync.as_ref().is_some_and(|resync| resync.decided_ms_ago > LIMIT_MS);
         self.resyncing() && is_late && self.synchronization.is_none() && !self.disk_pressure()
     }
 
@@ -113,7 +110,7 @@ impl<Id> ServerStatus<Id> {
         let has_failed = self.resync.as_ref().is_some_and(|resync| resync.phase == ResyncPhase::Failed);
         // Once a resync has begun, the fault that caused it no longer counts.
         let awaits_repair = !self.resyncing() && !has_failed;
-        let is_wrong = self.diverged == Some(true);
+        let is_wrong = self.diverged;
         let is_usable = self.data_error.is_none();
         let is_alone = self.role == Role::Standalone;
         let knows_epochs = is_usable && !is_alone && !self.disk_stale;
@@ -125,10 +122,10 @@ impl<Id> ServerStatus<Id> {
             ("DataInDoubt", awaits_repair && is_usable && self.doubt.is_some()),
             ("EpochFileUnhealthy", awaits_repair && knows_epochs && self.epoch_fault().is_some()),
             ("ResyncFailed", has_failed || self.resync_hangs()),
-            ("HistoryKept", self.kept_histories.as_ref().is_some_and(|kept| !kept.is_empty())),
+            ("HistoryKept", self.kept_histories().next().is_some()),
             ("DiskPressure", self.disk_pressure()),
             ("DiskFull", self.leads_with_full_disk()),
-            ("MemoryFull", self.leads() && self.memory.is_some_and(|memory| memory.full)),
+            ("MemoryFull", self.leads() && self.memory.full),
         ]
     }
 

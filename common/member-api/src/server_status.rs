@@ -33,9 +33,8 @@ pub struct ServerStatus<Id = i64> {
     pub current_epoch_disk: Option<i64>,
     /// What is wrong with the epoch files.
     pub epoch_files_error: Option<String>,
-    /// The last transaction that it gave to its log. A leader has proposed no later one. A server that does not report it
-    /// does not know the admin action `bound_vote` either.
-    pub zxid_appended: Option<Zxid>,
+    /// The last transaction that it gave to its log. A leader has proposed no later one.
+    pub zxid_appended: Zxid,
     /// The last transaction that is durable in the log.
     pub zxid_logged: Zxid,
     /// The last transaction that it knows to be committed.
@@ -61,15 +60,15 @@ pub struct ServerStatus<Id = i64> {
     /// How many digests have differed from those that the leader sent, since the process started.
     pub digest_mismatches: u64,
     /// Free bytes of the data disk.
-    pub disk_free_bytes: Option<u64>,
+    pub disk_free_bytes: u64,
     /// Size of the data disk in bytes.
-    pub disk_total_bytes: Option<u64>,
+    pub disk_total_bytes: u64,
     /// Free inodes of the data disk.
     pub inodes_free: u64,
     /// Whether the disk does not answer. The fields about the disk and its files are old then.
     pub disk_stale: bool,
     /// Whether it takes no clients because its disk is far behind those of the others.
-    pub disk_slow: Option<bool>,
+    pub disk_slow: bool,
     /// Whether writes fail because the disk is full.
     pub disk_full: bool,
     /// How full the data disk is.
@@ -77,7 +76,7 @@ pub struct ServerStatus<Id = i64> {
     /// Whether it keeps reserved space, so that it can write epoch files on a full disk.
     pub disk_reserve: bool,
     /// How much of its memory the data takes.
-    pub memory: Option<MemoryStatus>,
+    pub memory: MemoryStatus,
     /// Whether it is draining.
     pub draining: bool,
     /// Whether a fence keeps it from taking part.
@@ -87,20 +86,18 @@ pub struct ServerStatus<Id = i64> {
     /// Why the data on its disk cannot be used. While this is set, it takes no part.
     pub data_error: Option<String>,
     /// Whether the cause of `data_error` is that other members have shown its data to be wrong.
-    pub diverged: Option<bool>,
+    pub diverged: bool,
     /// Why it is suspected of divergence. It takes no clients until it has compared its data with that of other members.
     pub doubt: Option<String>,
     /// Whether a person has said that its data counts in spite of a suspected divergence.
-    pub trusted: Option<bool>,
+    pub trusted: bool,
     /// The last position that it had acknowledged. Set from the damage of its data until it has a leader's data. After a
     /// resync it votes for a candidate whose log reaches this position. None if it lacks no data, or cannot know.
     pub promised: Option<LogPosition>,
-    /// The directories in `dataDir` with histories that its leader never had. They may hold lost writes.
-    pub kept_histories: Option<Vec<String>>,
-    /// All old data that it has retained, including those histories.
-    pub set_aside: Option<Vec<RetainedDataStatus>>,
+    /// All old data that it has retained, including [`Self::kept_histories`].
+    pub set_aside: Vec<RetainedDataStatus>,
     /// The last transaction of each epoch of its log, oldest first. No epoch after the first row is left out.
-    pub epochs: Option<Vec<EpochEnd>>,
+    pub epochs: Vec<EpochEnd>,
     /// Whether it has no history, not even an empty one. Without a history it has no vote.
     pub no_history: bool,
     /// The absent voters for which it withholds its vote, because its history is empty, restored or copied. The wait ends when they
@@ -108,7 +105,7 @@ pub struct ServerStatus<Id = i64> {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub awaited_voters: Vec<i64>,
     /// Whether it runs with its `follow.*` settings, as an observer of another ensemble.
-    pub following: Option<bool>,
+    pub following: bool,
     /// Its latest resync.
     pub resync: Option<ResyncReport>,
     /// The latest fault of its data, even if it has been repaired.
@@ -116,13 +113,13 @@ pub struct ServerStatus<Id = i64> {
     /// What it gets from a leader while it synchronizes, as the rest of a sentence that begins with its name.
     pub synchronization: Option<String>,
     /// The result of the last check of its own files.
-    pub self_check: Option<SelfCheck>,
+    pub self_check: SelfCheck,
     /// Text of the configuration that it has: the lines `server.N=...`.
     pub config: Option<String>,
-    /// The settings that it has reloaded. None for a server that reloads none.
-    pub reload: Option<ReloadStatus>,
-    /// What the admin action `heal` has set. None for a server without that action.
-    pub heals_alone: Option<bool>,
+    /// The settings that it has reloaded.
+    pub reload: ReloadStatus,
+    /// What the admin action `heal` has set.
+    pub heals_alone: bool,
     /// The availability zone that it gives to clients, or empty. None for a server that gives none.
     pub zone: Option<String>,
     /// Why it serves without the flags of ClickHouse Keeper.
@@ -141,8 +138,29 @@ pub struct ServerStatus<Id = i64> {
     /// Client requests in progress.
     pub outstanding: u64,
     /// The last times in which it had no leader, oldest first.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub absences: Option<Vec<Absence>>,
+    pub absences: Vec<Absence>,
+}
+
+impl<Id> ServerStatus<Id> {
+    /// The names of its *kept histories*: the directories in `dataDir` with transactions that its leader never had. They may hold
+    /// lost writes.
+    pub fn kept_histories(&self) -> impl Iterator<Item = &str> {
+        self.set_aside.iter().map(|item| item.name.as_str()).filter(|name| name.starts_with("kept-"))
+    }
+
+    /// The status as a server sends it. That adds the field `kept_histories`, which operator 0.4.0 and users' scripts read.
+    pub fn answer(&self) -> impl Serialize
+    where
+        Id: Serialize,
+    {
+        #[derive(Serialize)]
+        struct Answer<'a, Id> {
+            #[serde(flatten)]
+            status: &'a ServerStatus<Id>,
+            kept_histories: Vec<&'a str>,
+        }
+        Answer { status: self, kept_histories: self.kept_histories().collect() }
+    }
 }
 
 /// The end of a history, in the order in which elections compare histories.

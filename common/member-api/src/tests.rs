@@ -15,7 +15,7 @@ fn read(answer: Value) -> serde_json::Result<ServerStatus> {
 fn an_answer_of_the_last_release_is_read_and_each_field_is_written_alike() {
     let server_status = read(released()).expect("a server status");
     assert_eq!((server_status.role, &server_status.synced_voters[..]), (Role::Leader, &[1, 2, 3][..]));
-    let written = json!(server_status);
+    let written = json!(server_status.answer());
     for (field, value) in released().as_object().expect("fields") {
         // Every command of the admin port adds these two.
         if field != "command" && field != "error" {

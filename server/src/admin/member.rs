@@ -30,10 +30,6 @@ const fn epoch_end(row: &zk_jute::epochs::HistoryPoint) -> api::EpochEnd {
     api::EpochEnd { zxid: Zxid(row.zxid.0), began_ms: row.began_ms }
 }
 
-fn kept_histories(retained: &[api::RetainedDataStatus]) -> Vec<String> {
-    retained.iter().map(|one| one.name.clone()).filter(|name| name.starts_with("kept-")).collect()
-}
-
 fn resync_status(resync: &Resync, wall_ms: i64) -> ResyncReport {
     let text = |text: &Option<Arc<str>>| text.as_deref().map(str::to_owned);
     ResyncReport {
@@ -52,7 +48,7 @@ fn resync_status(resync: &Resync, wall_ms: i64) -> ResyncReport {
 
 /// The answer, from data that [`Admin::status_with_disk`] has just read.
 pub(super) fn member(admin: &Admin, peer_status: &PeerStatus) -> Value {
-    serde_json::to_value(server_status(admin, peer_status))
+    serde_json::to_value(server_status(admin, peer_status).answer())
         .unwrap_or_else(|failure| json!({ "error": failure.to_string() }))
 }
 
@@ -75,7 +71,7 @@ pub(super) fn server_status(admin: &Admin, peer_status: &PeerStatus) -> ServerSt
         accepted_epoch_disk: epochs.accepted.map(i64::from),
         current_epoch_disk: epochs.current.map(i64::from),
         epoch_files_error: epochs.error,
-        zxid_appended: Some(Zxid(peer_status.zxid_appended.0)),
+        zxid_appended: Zxid(peer_status.zxid_appended.0),
         zxid_logged: Zxid(peer_status.zxid_logged.0),
         zxid_committed: Zxid(peer_status.zxid_committed.0),
         zxid_applied: Zxid(peer_status.zxid_applied.0),
@@ -89,35 +85,34 @@ pub(super) fn server_status(admin: &Admin, peer_status: &PeerStatus) -> ServerSt
         config: members.map(|members| members.to_text()),
         digests: digests(admin),
         digest_mismatches: peer_status.digest_mismatches,
-        disk_free_bytes: Some(usage.free),
-        disk_total_bytes: Some(usage.total),
+        disk_free_bytes: usage.free,
+        disk_total_bytes: usage.total,
         inodes_free: usage.inodes_free,
         disk_full: admin.storage.is_full(&usage),
         disk_stale: disk.stale,
-        disk_slow: Some(peer_status.disk_slow),
+        disk_slow: peer_status.disk_slow,
         disk_state: disk_state(admin.storage.headroom()),
         disk_reserve: disk.reserve,
-        memory: Some(memory(admin, peer_status)),
-        self_check: Some(admin.storage.self_check().map(self_check).unwrap_or_default()),
+        memory: memory(admin, peer_status),
+        self_check: admin.storage.self_check().map(self_check).unwrap_or_default(),
         draining: peer_status.draining,
         fenced: peer_status.fence.is_some(),
         fence_reason: peer_status.fence.as_deref().map(str::to_owned),
         data_error: peer_status.unusable.as_deref().map(str::to_owned),
-        diverged: Some(peer_status.diverged),
+        diverged: peer_status.diverged,
         doubt: peer_status.suspected_divergence.map(|suspicion| suspicion.to_string()),
-        trusted: Some(peer_status.trusted),
+        trusted: peer_status.trusted,
         promised: peer_status.last_acked.map(api_position),
-        kept_histories: Some(kept_histories(&disk.set_aside)),
-        set_aside: Some(disk.set_aside),
-        epochs: Some(peer_status.epochs.rows().iter().map(epoch_end).collect()),
+        set_aside: disk.set_aside,
+        epochs: peer_status.epochs.rows().iter().map(epoch_end).collect(),
         no_history: peer_status.no_history,
         awaited_voters: ids(peer_status.awaited_voters.iter().copied()),
-        following: Some(admin.config.following.is_some()),
+        following: admin.config.following.is_some(),
         resync: peer_status.resync.as_ref().map(|resync| resync_status(resync, admin.clock.now().wall_ms)),
         last_fault: admin.storage.faults.last(),
         synchronization: admin.record.synchronization(),
-        reload: Some(admin.config.live.get().reload_status.clone()),
-        heals_alone: Some(admin.shared.heals_alone.load(Ordering::Relaxed)),
+        reload: admin.config.live.get().reload_status.clone(),
+        heals_alone: admin.shared.heals_alone.load(Ordering::Relaxed),
         zone: admin.config.peer.rules.keeper_extensions.then(|| admin.shared.zone.read().to_string()),
         keeper_flags_off: flags_off.map(str::to_owned),
         clean_marker: disk.clean_marker,
@@ -126,7 +121,7 @@ pub(super) fn server_status(admin: &Admin, peer_status: &PeerStatus) -> ServerSt
         sessions: peer_status.sessions,
         connections: admin.connections.count() as u64,
         outstanding: peer_status.outstanding,
-        absences: Some(admin.record.absences(ABSENCES_SHOWN)),
+        absences: admin.record.absences(ABSENCES_SHOWN),
     }
 }
 

@@ -88,11 +88,7 @@ impl Members for Voters {
 
     async fn wait(&self, member: usize, zxid: Zxid, limit: Duration) -> Result<Zxid, BackupError> {
         let (_, reached) = self.port(member)?.position(zxid, limit).await.map_err(failed)?;
-        // An older server cannot wait. The next copy takes its transactions.
-        if reached.is_none() {
-            tokio::time::sleep(limit).await;
-        }
-        Ok(reached.unwrap_or(zxid))
+        Ok(reached)
     }
 
     async fn log(&self, member: usize, zxid: Zxid) -> Result<Option<Bytes>, BackupError> {

@@ -198,7 +198,7 @@ impl Cluster {
     }
 }
 
-/// Admission comes before the check of the name. The role of an earlier release lacks the verb, and a webhook may refuse
+/// Admission comes before the check of the name. A role that the user has written may lack the verb, and a webhook may refuse
 /// every dry run.
 fn says_nothing(status: &Status) -> bool {
     status.is_already_exists()

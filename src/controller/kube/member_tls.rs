@@ -26,7 +26,7 @@ impl StepContext<'_> {
             .observed
             .members
             .get(&member)
-            .and_then(|member| member.server_status.as_ref()?.following)
+            .and_then(|member| Some(member.server_status.as_ref()?.following))
             == Some(true);
         let old = self.ensemble.spec.old_ensemble().and_then(|old| old.tls.as_ref()).filter(|_| follows);
         let secret = observation

@@ -36,8 +36,7 @@ impl Cluster {
             .members
             .iter()
             .filter_map(|(id, member)| Some((*id, member.server_status.as_ref()?)));
-        let following: Vec<_> =
-            answers.filter(|(_, server_status)| server_status.following == Some(true)).collect();
+        let following: Vec<_> = answers.filter(|(_, server_status)| server_status.following).collect();
         // Members that ask at the same time would count each other as clients.
         let asked: Vec<MemberId> =
             match following.iter().find(|(_, server_status)| server_status.leader_id.is_some()) {

@@ -18,7 +18,7 @@ use super::observation::ClusterObservation;
 pub(super) struct SentPeerAddresses(BTreeMap<MemberId, (String, AdminAction)>);
 
 impl StepContext<'_> {
-    /// It makes one attempt for each change. DNS follows in any case, and servers of earlier releases refuse the admin action.
+    /// It makes one attempt for each change. DNS follows in any case.
     pub(super) async fn send_peer_addresses(
         &self,
         observation: &ClusterObservation,

@@ -104,27 +104,27 @@ const SHOWN: &[EnsembleMetric] = &[
     EnsembleMetric {
         name: "zk_ensemble_member_disk_free_bytes",
         help: "Free bytes of the data disk",
-        samples: |known| known.each(|server_status| server_status.disk_free_bytes.map(float)),
+        samples: |known| known.each(|server_status| Some(float(server_status.disk_free_bytes))),
     },
     EnsembleMetric {
         name: "zk_ensemble_member_disk_total_bytes",
         help: "Size of the data disk",
-        samples: |known| known.each(|server_status| server_status.disk_total_bytes.map(float)),
+        samples: |known| known.each(|server_status| Some(float(server_status.disk_total_bytes))),
     },
     EnsembleMetric {
         name: "zk_ensemble_member_memory_limit_bytes",
         help: "Memory that the member may use",
-        samples: |known| known.each(|server_status| Some(float(server_status.memory?.limit_bytes))),
+        samples: |known| known.each(|server_status| Some(float(server_status.memory.limit_bytes))),
     },
     EnsembleMetric {
         name: "zk_ensemble_member_memory_data_bytes",
         help: "Memory that its znodes and sessions take",
-        samples: |known| known.each(|server_status| Some(float(server_status.memory?.data_bytes))),
+        samples: |known| known.each(|server_status| Some(float(server_status.memory.data_bytes))),
     },
     EnsembleMetric {
         name: "zk_ensemble_member_memory_data_max_bytes",
         help: "Size of the data from which the leader refuses more",
-        samples: |known| known.each(|server_status| Some(float(server_status.memory?.data_max_bytes))),
+        samples: |known| known.each(|server_status| Some(float(server_status.memory.data_max_bytes))),
     },
     EnsembleMetric {
         name: "zk_ensemble_member_oom_killed_timestamp_seconds",
@@ -140,7 +140,7 @@ const SHOWN: &[EnsembleMetric] = &[
         name: "zk_ensemble_member_kept_histories",
         help: "Directories with a history that its leader never had",
         samples: |known| {
-            known.each(|server_status| Some(float(server_status.kept_histories.as_ref()?.len() as u64)))
+            known.each(|server_status| Some(float(server_status.kept_histories().count() as u64)))
         },
     },
     EnsembleMetric {
@@ -261,7 +261,7 @@ fn member_problems(known: &EnsembleSeries) -> Samples {
         for (reason, holds) in
             known.server_status.get(&MemberId(row.id)).into_iter().flat_map(ServerStatus::problems)
         {
-            // A server of an earlier release does not know that it differs.
+            // The operator's comparison may show a difference before the member knows of it.
             if holds || reason == "MembersDivergent" && row.state == MemberState::Divergent {
                 all.push(([member(row), vec![("reason", reason.to_owned())]].concat(), 1.0));
             }
@@ -297,7 +297,7 @@ fn times(known: &EnsembleSeries, time: fn(&MemberStatus) -> &Option<Time>) -> Sa
 fn refusals(known: &EnsembleSeries) -> Samples {
     let leaders = || known.server_status.values().filter(|server_status| server_status.leads());
     let all = [
-        ("memory", leaders().any(|server_status| server_status.memory.is_some_and(|memory| memory.full))),
+        ("memory", leaders().any(|server_status| server_status.memory.full)),
         ("disk", leaders().any(|server_status| server_status.disk() == DiskState::Critical)),
     ];
     all.map(|(resource, full)| (vec![("resource", resource.to_owned())], f64::from(full))).into()

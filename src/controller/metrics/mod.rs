@@ -249,9 +249,9 @@ mod tests {
                 conditions: [{ type: Ready, status: 'False', reason: R, message: '', lastTransitionTime: 2026-01-01T00:00:00Z }] } }";
         let server_status = ServerStatus {
             role: Role::Leader,
-            disk_free_bytes: Some(1),
-            disk_total_bytes: Some(2),
-            memory: Some(MemoryStatus { limit_bytes: 9, data_bytes: 4, data_max_bytes: 5, full: true }),
+            disk_free_bytes: 1,
+            disk_total_bytes: 2,
+            memory: MemoryStatus { limit_bytes: 9, data_bytes: 4, data_max_bytes: 5, full: true },
             ..ServerStatus::default()
         };
         ReconcileSummary {

@@ -10,7 +10,7 @@
 //! and has reported no digest for 1/5 yet, the difference is *unconfirmed*. If B reports z, it is *undecided*, and a person has
 //! to choose.
 //!
-//! Servers of recent releases also compare their data among themselves, and report the result. One that is *suspected of
+//! The servers also compare their data among themselves, and report the result. One that is *suspected of
 //! divergence* (`doubt`) waits for such a comparison. One that is *outvoted* (`diverged`) has lost it.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,7 +20,7 @@ use zk_member_api::{ResyncPhase, Zxid};
 
 use super::history::History;
 use super::server_status::ServerStatus;
-use super::view::{EnsembleView, MemberView};
+use super::view::EnsembleView;
 use crate::layout::Names;
 use crate::membership::MemberId;
 
@@ -76,13 +76,9 @@ impl<'a> Comparison<'a> {
         self.by_digest.len() > 1
     }
 
-    /// The members that have the digest of a majority of the voters. None without such a majority, or if it is not decisive.
+    /// The members that have the digest of a majority of the voters. None without such a majority.
     fn majority(&self, view: &EnsembleView<'_>) -> Option<&BTreeSet<MemberId>> {
-        self.by_digest.values().find(|ids| {
-            // If another member disagrees, a majority of possible copies does not outweigh it.
-            let is_decisive = !self.shows_difference() || !may_be_copies(view, ids);
-            votes(view, ids) >= view.membership.quorum() && is_decisive
-        })
+        self.by_digest.values().find(|ids| votes(view, ids) >= view.membership.quorum())
     }
 
     /// Whether members differ, and nothing shows which are right. A difference that is explained by members already found
@@ -105,33 +101,17 @@ fn votes(view: &EnsembleView<'_>, ids: &BTreeSet<MemberId>) -> usize {
     ids.intersection(&view.membership.voters).count()
 }
 
-/// A server of an earlier release hands out its tree although it has seen a mismatch. The members that agree with it and have seen
-/// none may be its copies, and a copy is no independent replica.
-fn may_be_copies(view: &EnsembleView<'_>, agreeing: &BTreeSet<MemberId>) -> bool {
-    let statuses = || agreeing.iter().filter_map(|id| view.member(*id)?.server_status());
-    let has_source = statuses().any(|status| status.diverged.is_none() && status.digest_mismatches > 0);
-    has_source && statuses().any(|status| status.digest_mismatches == 0)
-}
-
 /// Whether the member's count of mismatches says nothing about its present data. The count is not reset by a resync, nor by a
-/// comparison among the servers. If all servers can compare, which they show by reporting `diverged`, a member passes a
-/// comparison when it joins a leader. From then on, `doubt` says whether a mismatch is open.
+/// comparison among the servers. A member passes a comparison when it joins a leader. From then on, `doubt` says whether a
+/// mismatch is open.
 fn is_count_outdated(view: &EnsembleView<'_>, status: &ServerStatus) -> bool {
-    // The member cannot compare, or has lost a comparison.
-    if status.diverged != Some(false) {
-        return false;
-    }
-
     // A resync that has not failed replaces the data in which the member saw the mismatch.
     let has_copied = status.resync.as_ref().is_some_and(|resync| resync.phase != ResyncPhase::Failed);
-    let all_compare =
-        view.members.iter().filter_map(MemberView::server_status).all(|other| other.diverged.is_some());
     // An *absence* is a period in which the member had no leader. It has been with one if an absence began with the loss of a
     // leader, or has ended.
-    let has_joined =
-        status.absences.iter().flatten().any(|absence| absence.leader.is_some() || absence.end.is_some());
+    let has_joined = status.absences.iter().any(|absence| absence.leader.is_some() || absence.end.is_some());
     // A single voter leads without another voter's tree to compare with.
-    let has_passed_comparison = all_compare && has_joined && view.membership.voters.len() > 1;
+    let has_passed_comparison = has_joined && view.membership.voters.len() > 1;
     has_copied || has_passed_comparison
 }
 
@@ -192,7 +172,7 @@ impl Consistency {
         let mut found = Self::default();
         for member in &view.members {
             let Some(status) = member.server_status() else { continue };
-            if status.diverged == Some(true) {
+            if status.diverged {
                 found.outvoted.insert(member.id);
             } else if status.doubt.is_some() {
                 found.in_doubt.insert(member.id);

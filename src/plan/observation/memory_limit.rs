@@ -105,9 +105,9 @@ fn sufficient_limit(memory: &MemoryStatus, is_misspelt: bool) -> Option<u64> {
     memory.data_bytes.saturating_mul(2).saturating_add(128 * MIB).checked_next_power_of_two()
 }
 
-/// What the members say about their memory. One that does not answer, or reports none, is not checked.
+/// What the members say about their memory. One that does not answer is not checked.
 fn memory_reports(observed: &Observed) -> impl Iterator<Item = (MemberId, MemoryStatus)> {
-    observed.members.iter().filter_map(|(id, member)| Some((*id, member.server_status.as_ref()?.memory?)))
+    observed.members.iter().filter_map(|(id, member)| Some((*id, member.server_status.as_ref()?.memory)))
 }
 
 /// The capacity for data of a process with this limit.

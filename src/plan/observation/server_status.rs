@@ -6,9 +6,7 @@
 
 use k8s_openapi::jiff::Timestamp;
 use zk_crd::ZkEnsemble;
-use zk_member_api::RetainedDataStatus;
 
-use crate::layout::POD_DATA_DIR;
 use crate::membership::{MemberId, Membership};
 
 /// What one member reports about itself.
@@ -39,11 +37,11 @@ pub(crate) fn has_leader(status: &ServerStatus) -> bool {
 /// report that as `following`, until the operator *promotes* them to voters of their own. The promotion gives them a
 /// configuration with a version above 0. The version 0 is only the list of servers with which a member was started.
 pub(crate) fn is_promoted(status: &ServerStatus) -> bool {
-    status.following == Some(false) && status.config_version.0 > 0
+    !status.following && status.config_version.0 > 0
 }
 
 impl Membership {
-    /// The configuration that a member reports. None if the server does not report one.
+    /// The configuration that a member reports. None if it names no voter.
     #[must_use]
     pub fn told(status: &ServerStatus) -> Option<Self> {
         if status.voters.is_empty() {
@@ -60,7 +58,7 @@ impl Membership {
 /// Whether the member's own check found a fault in its present files. A check from before its last resync is about the
 /// old files. To act on it would repeat the resync, and that deletes the quarantine with the old data.
 pub(crate) fn has_faulty_files(status: &ServerStatus) -> bool {
-    let Some(check) = &status.self_check else { return false };
+    let check = &status.self_check;
     if let Some(resync) = &status.resync
         && let Some(checked_ms_ago) = check.checked_ms_ago
         && checked_ms_ago >= resync.decided_ms_ago
@@ -70,29 +68,10 @@ pub(crate) fn has_faulty_files(status: &ServerStatus) -> bool {
     !check.faults.is_empty()
 }
 
-/// The old data that the member retains. An older server reports only its kept histories.
-#[must_use]
-pub fn set_aside(status: &ServerStatus) -> Vec<RetainedDataStatus> {
-    if let Some(retained) = &status.set_aside {
-        return retained.clone();
-    }
-
-    // No leader has these transactions, so each history may be the only copy of a write, and only a person may delete it.
-    let reason = "its leader never had this history";
-    let names = status.kept_histories.iter().flatten();
-    names
-        .map(|name| RetainedDataStatus { name: name.clone(), reason: reason.to_owned(), only_copy: true })
-        .collect()
-}
-
-/// The command that deletes `item` of [`set_aside`] in `pod`. An older server has no admin action for that.
-#[must_use]
-pub fn discard_command(ensemble: &ZkEnsemble, pod: &str, status: &ServerStatus, item: &str) -> String {
+/// The command that deletes the retained data `item` in `pod`.
+pub(crate) fn discard_command(ensemble: &ZkEnsemble, pod: &str, item: &str) -> String {
     // The name comes from a volume, and users paste the command into a shell.
     let is_plain = item.chars().all(|letter| letter.is_ascii_alphanumeric() || "-._/".contains(letter));
     let item = if is_plain { item.to_owned() } else { format!("'{}'", item.replace('\'', r"'\''")) };
-    match status.set_aside {
-        Some(_) => format!("{} discard {} {pod} {item}", ensemble.plugin(), ensemble.name()),
-        None => format!("{} exec {pod} -- rm -r {POD_DATA_DIR}/{item}", ensemble.in_namespace("kubectl")),
-    }
+    format!("{} discard {} {pod} {item}", ensemble.plugin(), ensemble.name())
 }

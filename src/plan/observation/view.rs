@@ -393,7 +393,7 @@ impl<'a> MemberView<'a> {
 
     /// Why it has not joined. None for a member that has.
     pub(crate) fn why_not_joined(&self) -> Option<&'static str> {
-        let slow = self.server_status().is_some_and(|status| status.disk_slow == Some(true));
+        let slow = self.server_status().is_some_and(|status| status.disk_slow);
         self.health
             .why_not_joined()
             .map(|what| if slow { "its disk is far behind those of the others" } else { what })
@@ -569,9 +569,8 @@ fn leadership<'a>(membership: &Membership, observed: &'a Observed) -> Leadership
         many => return Leadership::Many(many.iter().map(|status| status.my_id).collect()),
     };
 
-    // An old server does not report its voters. The operator accepts it as the leader.
     let voters: BTreeSet<MemberId> = leader.voters.iter().copied().collect();
-    if !voters.is_empty() && voters != membership.voters {
+    if voters != membership.voters {
         return Leadership::Foreign(leader.my_id);
     }
     Leadership::One(leader)

@@ -29,7 +29,7 @@ use crate::layout::Names;
 use crate::membership::MemberId;
 use crate::observation::consistency::Consistency;
 use crate::observation::observed::{AdmissionRefusal, Observed};
-use crate::observation::server_status::{in_resync, set_aside};
+use crate::observation::server_status::in_resync;
 use crate::observation::view::{EnsembleView, Leadership, MemberHealth, MemberView};
 
 /// Why a member that joined a moment ago does not count yet.
@@ -371,9 +371,8 @@ pub(crate) fn keeps_data(
     }
 
     let other_copies = view.synced_voters().into_iter().filter(|id| *id != member.id).count();
-    // `set_aside` lists the old data that the member has moved away, such as a history that its leader never had.
     let retains_only_copy =
-        member.server_status().is_some_and(|status| set_aside(status).iter().any(|item| item.only_copy));
+        member.server_status().is_some_and(|status| status.set_aside.iter().any(|item| item.only_copy));
     if other_copies < view.membership.quorum() || retains_only_copy {
         return Err(GateClosed::ClaimDeleted);
     }

@@ -11,7 +11,7 @@ use crate::observation::view::MemberView;
 /// Other old data is the usual trace of an election or a repair, and most members have some after a year. It ends with
 /// the deleted PVC in any case, so the rescue does not wait for it.
 pub(crate) fn kept_history(member: &MemberView<'_>) -> Option<String> {
-    member.server_status()?.kept_histories.as_ref()?.first().cloned()
+    member.server_status()?.kept_histories().next().map(str::to_owned)
 }
 
 /// The kept history that a user must discard before the member gets a new PVC.

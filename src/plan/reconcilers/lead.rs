@@ -58,7 +58,7 @@ pub(crate) fn decide(context: &ReconcileContext<'_>) -> ReconcileOutcome {
 fn choose_data(context: &ReconcileContext<'_>, request: &TimedRequest) -> ReconcileOutcome {
     let id = request.member;
     let status = context.view.member(id).and_then(MemberView::server_status);
-    let is_suspected = status.is_some_and(|status| status.doubt.is_some() && status.trusted != Some(true));
+    let is_suspected = status.is_some_and(|status| status.doubt.is_some() && !status.trusted);
     if !is_suspected {
         return context.closed(id, WHAT, &gate::GateClosed::NoLeader);
     }

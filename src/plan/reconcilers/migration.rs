@@ -154,15 +154,6 @@ impl Migration<'_> {
     }
 
     fn check_members_can_migrate(&self) -> Result<(), String> {
-        // Each release that can migrate reports `following`, as true or false.
-        if let Some(status) = self.members.iter().find(|status| status.following.is_none()) {
-            return Err(format!(
-                "spec.version: zk-server {} of {} cannot migrate: use the operator's version",
-                status.version,
-                self.view.names.of(status.my_id)
-            ));
-        }
-
         // The members must be able to follow the old servers, and the resource must list each old voter.
         old_reports::check(&self.observed.old)?;
 

@@ -429,7 +429,7 @@ impl<'a> VoteWait<'a> {
 
         // The operator also counts a hibernation as time without a leader. So the members' own count must agree.
         let has_waited = |member: &&MemberView<'_>| {
-            let absence = member.server_status().and_then(|status| status.absences.as_ref()?.last());
+            let absence = member.server_status().and_then(|status| status.absences.last());
             absence
                 .is_some_and(|absence| absence.lasted_ms() / 1000 >= NO_LEADER_GRACE_SECONDS.unsigned_abs())
         };

@@ -37,9 +37,9 @@ use crate::template::reloaded::Reloaded;
 use crate::template::transition::TransitionStage;
 use crate::template::zoo_cfg::reloaded;
 
-/// The member's report, if it reloads each key that the operator expects.
+/// The member's report, if it reloads each key that the operator expects. The server of an earlier release may not.
 fn report<'a>(member: &MemberView<'a>) -> Option<&'a ReloadStatus> {
-    let report = member.server_status()?.reload.as_ref()?;
+    let report = &member.server_status()?.reload;
     ConfigKey::reloaded().all(|key| report.settings.contains_key(key)).then_some(report)
 }
 

@@ -19,7 +19,7 @@ use super::replace::only_voter;
 use super::requests::{self, TimedRequest};
 use super::storage;
 use crate::membership::MemberId;
-use crate::observation::server_status::{discard_command, set_aside};
+use crate::observation::server_status::discard_command;
 use crate::observation::view::{MemberHealth, MemberView};
 use crate::step::Step;
 
@@ -165,9 +165,9 @@ pub(crate) fn discard_first(context: &ReconcileContext<'_>, member: &MemberView<
     let item = if context.observed.has_deleted_claim(member.id) {
         blocking_history(context, member)?
     } else {
-        set_aside(status).into_iter().find(|item| item.only_copy)?.name
+        status.set_aside.iter().find(|item| item.only_copy)?.name.clone()
     };
-    Some(discard_command(context.ensemble, &context.pod(member.id), status, &item))
+    Some(discard_command(context.ensemble, &context.pod(member.id), &item))
 }
 
 /// The state of a request. None while it is valid and the member has its old volume.

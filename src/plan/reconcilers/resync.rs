@@ -380,14 +380,11 @@ pub(crate) fn is_covered(context: &ReconcileContext<'_>, member: &MemberView<'_>
     })
 }
 
-/// The end of the log of an intact member that is fenced for its resync. None for an older server, which would forget it in
-/// that resync.
+/// The end of the log of an intact member that is fenced for its resync. The member remembers it in that resync.
 fn log_end_if_fenced(member: &MemberView<'_>) -> Option<LogPosition> {
     let status = member.server_status()?;
     let is_intact = !status.no_history && status.data_error.is_none();
-    // The releases that report this field are those that remember the end.
-    let remembers_log_end = status.zxid_appended.is_some();
-    if fenced_for_resync(status).is_none() || !is_intact || !remembers_log_end {
+    if fenced_for_resync(status).is_none() || !is_intact {
         return None;
     }
     Some(LogPosition { epoch: status.current_epoch, zxid: status.zxid_logged })
@@ -524,9 +521,8 @@ pub(crate) fn permissions(context: &ReconcileContext<'_>) -> Vec<Step> {
     let mut steps = Vec::new();
     for member in context.view.all() {
         let Some(status) = member.server_status() else { continue };
-        // `heals_alone` is the present permission, and None for a server that knows none. A draining member is about to stop.
-        let has_other_permission = status.heals_alone == Some(!alone);
-        if has_other_permission && !status.draining && member.node().is_some() {
+        // A draining member is about to stop.
+        if status.heals_alone != alone && !status.draining && member.node().is_some() {
             steps.push(Step::AllowSelfRepair { member: member.id, alone });
         }
     }

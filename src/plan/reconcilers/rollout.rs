@@ -668,7 +668,7 @@ impl<'a> RolloutPlanner<'a> {
         }
 
         let deadline = self.deadline_seconds();
-        let has_slow_disk = member.server_status().is_some_and(|status| status.disk_slow == Some(true));
+        let has_slow_disk = member.server_status().is_some_and(|status| status.disk_slow);
         let what = if member.health == MemberHealth::Joined {
             format!("it is not ready: {}", member.unready().unwrap_or_default())
         } else if has_slow_disk {

@@ -71,7 +71,7 @@ pub(crate) fn file_system(
     member: &MemberView<'_>,
 ) -> Option<FileSystemStatus> {
     let volume = context.observed.volumes.get(&member.id).filter(|volume| volume.capacity > 0)?;
-    let told = member.server_status().and_then(|status| status.disk_total_bytes);
+    let told = member.server_status().map(|status| status.disk_total_bytes);
     Some(match (row(context, member.id).and_then(|row| row.file_system), told) {
         (Some(before), Some(bytes)) if bytes != before.bytes => {
             // A file system grows before its PVC shows the new capacity.
@@ -210,7 +210,7 @@ fn is_late(context: &ReconcileContext<'_>, id: MemberId, disk: Disk, volume: &Vo
 /// which one that is. Both volumes remain if they have the same size, or if neither is large enough. Without a reading, the
 /// smaller one counts.
 fn measured<'a>(context: &ReconcileContext<'a>, member: &MemberView<'_>) -> Vec<(Disk, &'a Volume)> {
-    let size = member.server_status().and_then(|status| status.disk_total_bytes).unwrap_or_default();
+    let size = member.server_status().map(|status| status.disk_total_bytes).unwrap_or_default();
     let all = [(Disk::Data, &context.observed.volumes), (Disk::Log, &context.observed.log_volumes)];
     let mut own: Vec<_> =
         all.into_iter().filter_map(|(disk, all)| Some((disk, all.get(&member.id)?))).collect();

@@ -39,10 +39,8 @@ pub(crate) fn decide(context: &ReconcileContext<'_>) -> ReconcileOutcome {
 /// The recorded bound of an empty voter, unless the member already has one that is as low (`promised` in its status).
 pub(crate) fn unsent(context: &ReconcileContext<'_>, member: &MemberView<'_>) -> Option<LogPosition> {
     let status = member.server_status()?;
-    // A server that does not report this field is too old to accept a bound.
-    let knows_bounds = status.zxid_appended.is_some();
     // A `fenced` member was told to take no part, so it would not vote with a bound either.
-    if !knows_bounds || !has_new_volume(status) || status.fenced {
+    if !has_new_volume(status) || status.fenced {
         return None;
     }
 
@@ -103,7 +101,7 @@ fn leaders_log_end(context: &ReconcileContext<'_>, member: &MemberView<'_>) -> O
         restarts: pod.restarts,
         epoch: leader.current_epoch,
         // A follower can acknowledge a transaction before the leader's own disk has it.
-        zxid: leader.zxid_appended?.to_string(),
+        zxid: leader.zxid_appended.to_string(),
     })
 }
 

@@ -107,7 +107,7 @@ pub(super) fn is_electing(view: &EnsembleView<'_>) -> bool {
 }
 
 fn has_just_lost_leader(member: &MemberView<'_>) -> bool {
-    let last_absence = member.server_status().and_then(|server| server.absences.as_ref()?.last());
+    let last_absence = member.server_status().and_then(|server| server.absences.last());
     // `leader` is the one that the member lost. It is None for the absence after a start, when the member had no clients to keep.
     // `ms_ago` counts from the start of the absence, which may be over.
     last_absence.is_some_and(|absence| absence.leader.is_some() && absence.ms_ago < ELECTION_GRACE_MS)

@@ -76,7 +76,7 @@ fn unreported_gap(spec: &BackupSpec, before: &BackupStatus, found: &BackupStatus
     }
 
     let is_empty = found.last_zxid.is_none();
-    // A status without `format` is from an agent that wrote format 1 of the backups. Its range had the times of the agent's
+    // A stored status without `format` is about backups of format 1. Its range has the times of the agent's
     // clock, so the two starts cannot be compared.
     let has_shrunk =
         before.format.is_some() && new_start > old_start && !retention_explains_start(spec, found);
@@ -122,14 +122,10 @@ fn verdict(report: Result<&AgentReport, &str>, age: i64, status: &BackupStatus) 
 
     // DNS can lack the name of any new member, be it the leader or all of them.
     if let Some(problem) = &report.problem
+        && report.is_unreachable == Some(true)
         && age < STARTING_SECONDS
     {
-        match report.is_unreachable {
-            Some(true) => return Ok(Verdict::unknown(Reason::BackupPending, format!("{problem} yet"))),
-            // An earlier agent does not say, so each of its problems may be one of DNS.
-            None => return Ok(Verdict::unknown(Reason::BackupPending, problem)),
-            Some(false) => {}
-        }
+        return Ok(Verdict::unknown(Reason::BackupPending, format!("{problem} yet")));
     }
 
     if let Some(fault) = fault(report, status) {
@@ -249,7 +245,7 @@ mod tests {
         let reported = next(range(1, 2), with_gap.clone());
         assert_eq!(next(reported, range(1, 3)).gap, None);
 
-        // The status of an earlier operator does not say who has found its gap.
+        // A stored status may not say who has found its gap.
         let kept = next(with_gap.clone(), range(1, 3));
         assert_eq!((kept.gap, kept.gap_time), (with_gap.gap, with_gap.gap_time));
     }
@@ -257,11 +253,9 @@ mod tests {
     /// Fault: the first backup of a healthy ensemble was reported as failed, because DNS did not have the members' names yet.
     #[test]
     fn a_new_agent_has_a_minute_to_reach_the_leader() {
-        for (is_unreachable, at_first) in [
-            (Some(true), Reason::BackupPending),
-            (None, Reason::BackupPending),
-            (Some(false), Reason::BackupFailed),
-        ] {
+        for (is_unreachable, at_first) in
+            [(Some(true), Reason::BackupPending), (Some(false), Reason::BackupFailed)]
+        {
             let report =
                 AgentReport { problem: Some("why".to_owned()), is_unreachable, ..AgentReport::default() };
             let reasons = [59, 60].map(|age| health(&report, age).1);

@@ -144,7 +144,7 @@ fn epoch_files(view: &EnsembleView<'_>) -> Option<Fault> {
 
 fn failed_self_check(view: &EnsembleView<'_>) -> Option<Fault> {
     view.members.iter().find_map(|member| {
-        let faults = &member.server_status()?.self_check.as_ref()?.faults;
+        let faults = &member.server_status()?.self_check.faults;
         if faults.is_empty() {
             return None;
         }

@@ -27,7 +27,7 @@ pub(super) fn status(context: &ReconcileContext<'_>, stored: &[ElectionStatus]) 
     }
     let absences = view
         .all()
-        .filter_map(|member| Some((member.id.0.cast_signed(), member.server_status()?.absences.as_deref()?)));
+        .filter_map(|member| Some((member.id.0.cast_signed(), member.server_status()?.absences.as_slice())));
     let name = |id: i64| {
         let member = view.all().find(|member| member.id == MemberId(id.cast_unsigned()));
         let known = member.map(|member| member.to_string());

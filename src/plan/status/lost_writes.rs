@@ -103,7 +103,7 @@ fn end(server: &ServerStatus) -> Zxid {
 
 /// The epochs of the member's history, up to its end.
 fn table(server: &ServerStatus) -> EpochTable {
-    let rows = server.epochs.iter().flatten().map(|row| point(row.zxid, row.began_ms));
+    let rows = server.epochs.iter().map(|row| point(row.zxid, row.began_ms));
     rows.chain([point(end(server), None)]).collect()
 }
 

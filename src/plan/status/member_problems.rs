@@ -48,7 +48,7 @@ pub(super) fn find(context: &ReconcileContext<'_>, member: &MemberView<'_>) -> V
 
 /// The directory is the only evidence of a loss, so the problem lasts until a person discards it.
 fn kept_history(member: &MemberView<'_>) -> Option<Finding> {
-    let directories = member.server_status()?.kept_histories.as_ref()?;
+    let directories: Vec<&str> = member.server_status()?.kept_histories().collect();
     if directories.is_empty() {
         return None;
     }
@@ -161,7 +161,7 @@ fn reported_state(
     } else if has_joined || context.view.leader().is_none() {
         // Without a leader, no member can be in sync. That is one problem of the ensemble.
         return None;
-    } else if server.disk_slow == Some(true) {
+    } else if server.disk_slow {
         (Reason::VotersNotSynced, "has a disk that is far behind those of the others")
     } else {
         (Reason::VotersNotSynced, "is not in sync with the leader")

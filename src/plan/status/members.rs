@@ -131,7 +131,7 @@ fn unusual_state(
         Some("fenced".to_owned())
     } else if member.waits_with_files() {
         Some(format!("waits for {}", context.pods(member.awaited_voters())))
-    } else if server.diverged != Some(true)
+    } else if !server.diverged
         && let Some(why) = member.why_unusable()
     {
         // A member that has `diverged` also reports its data as unusable. It skips this branch, because the next is more exact.

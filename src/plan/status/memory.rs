@@ -16,7 +16,7 @@ const KILL_SECONDS: i64 = 3600;
 
 /// The size of the member's data, in percent of the size at which the leader refuses more.
 pub(crate) fn used(member: &MemberView<'_>) -> Option<u64> {
-    let memory = member.server_status()?.memory?;
+    let memory = member.server_status()?.memory;
     memory.data_bytes.saturating_mul(100).checked_div(memory.data_max_bytes)
 }
 
@@ -32,7 +32,10 @@ pub(super) fn fault(context: &ReconcileContext<'_>) -> Option<Fault> {
 
 /// The text has no size of the data, so that the operator need not publish it after each write.
 fn full(context: &ReconcileContext<'_>) -> Option<String> {
-    let memory = context.view.leader()?.memory.filter(|memory| memory.full)?;
+    let memory = context.view.leader()?.memory;
+    if !memory.full {
+        return None;
+    }
     Some(format!(
         "the leader refuses writes that add data, because the members have memory for only {} MiB of it: delete znodes, or raise {}",
         memory.data_max_bytes.div_ceil(1 << 20),
@@ -47,7 +50,7 @@ fn full(context: &ReconcileContext<'_>) -> Option<String> {
 pub(crate) fn doubled_limit(context: &ReconcileContext<'_>) -> Option<u64> {
     let is_overridden = OVERRIDES.iter().any(|key| context.ensemble.spec.config.contains_key(*key));
     let is_rolling_out = context.view.members.iter().any(|member| member.outdated);
-    let memory = context.view.leader()?.memory?;
+    let memory = context.view.leader()?.memory;
     if !memory.full || is_overridden || is_rolling_out {
         return None;
     }

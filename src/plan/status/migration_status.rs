@@ -26,7 +26,7 @@ pub(super) fn describe(context: &ReconcileContext<'_>, status: &mut ZkEnsembleSt
         serving += i32::from(has_leader(server) && member.unready().is_none());
         // `following` is true while the member runs as an observer of the old ensemble. It has no vote then, whatever its role
         // will be afterwards.
-        if server.following == Some(true) {
+        if server.following {
             row.voter = false;
             row.lag = newest.map(|newest| lag(newest, server));
             if has_leader(server) {

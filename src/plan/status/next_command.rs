@@ -356,9 +356,8 @@ impl Advisor<'_> {
         // A member has *joined* if it is synced with the leader and has caught up.
         let mut joined = view.members.iter().filter(|member| member.health == MemberHealth::Joined);
         let command = joined.find_map(|member| {
-            let server = member.server_status()?;
-            let history = server.kept_histories.as_ref()?.first()?;
-            Some(discard_command(ensemble, &member.to_string(), server, history))
+            let history = member.server_status()?.kept_histories().next()?;
+            Some(discard_command(ensemble, &member.to_string(), history))
         })?;
 
         let diff = format!("{} diff {} --kept", ensemble.plugin(), ensemble.name());

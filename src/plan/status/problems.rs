@@ -184,7 +184,7 @@ fn unusable_secret(context: &ReconcileContext<'_>) -> Option<Finding> {
 fn failed_handshake(view: &EnsembleView<'_>) -> Option<Finding> {
     let mut away = view.members.iter().filter(|member| member.health != MemberHealth::Joined);
     away.find_map(|member| {
-        let absence = member.server_status()?.absences.as_ref()?.last()?;
+        let absence = member.server_status()?.absences.last()?;
         if absence.end.is_some() {
             return None;
         }

@@ -107,7 +107,7 @@ fn while_serving(status: &ZkEnsembleStatus) -> (Severity, &'static str) {
 }
 
 /// When the operator last wrote a status that it should have renewed since. None if it is recent, if the resource is invalid, or
-/// if an earlier version of the operator, which does not set `renewedAt`, wrote it.
+/// if the status has no `renewedAt`.
 pub(super) fn stale_since(status: &ZkEnsembleStatus, now: Timestamp) -> Option<Timestamp> {
     let renewed = status.renewed_at.as_ref()?.0;
     let is_invalid = status.has_reason(ConditionType::Ready, Reason::Invalid);
@@ -258,11 +258,6 @@ fn problem_line(problem: &Problem, status: &ZkEnsembleStatus, now: Timestamp) ->
 fn work(status: &ZkEnsembleStatus) -> Vec<String> {
     let mut conditions = Vec::new();
 
-    // `Degraded` normally repeats a problem. But an earlier operator lists only some causes as problems.
-    if status.problems.is_empty() {
-        conditions.push(unfinished(status, ConditionType::Degraded));
-    }
-
     // One explanation of why the ensemble is not ready is enough. So `Ready` gets a line only if the resource is invalid, or if
     // there is no rollout, no urgent problem and no member that is away (`explains_unreadiness`).
     if status.has_reason(ConditionType::Ready, Reason::Invalid) {
@@ -306,8 +301,8 @@ fn repeats_condition(condition: &Condition, shown: &[&Condition]) -> bool {
         return shown.iter().any(|other| other.because(Reason::RolloutPaused));
     }
 
-    // `Degraded` and `Ready` pass on the reason and the message of a condition that comes after them.
-    let is_summary = condition.is(ConditionType::Degraded) || condition.is(ConditionType::Ready);
+    // `Ready` passes on the reason and the message of a condition that comes after it.
+    let is_summary = condition.is(ConditionType::Ready);
     let last_with_reason = shown.iter().rfind(|other| other.reason == condition.reason);
     is_summary && last_with_reason.is_some_and(|last| last.type_ != condition.type_)
 }
@@ -439,17 +434,5 @@ mod tests {
                       { name: fence, state: Done }, { name: recover, state: Refused }] }";
         let shown = lines(&zk_crd::strict::sample(status).expect("a status"));
         assert_eq!(shown, [(Severity::Busy, "The request replace=2@T was refused: it expired".to_owned())]);
-    }
-
-    /// An earlier operator lists no problem for a stalled rollout.
-    #[test]
-    fn a_cause_that_several_conditions_have_is_one_line() {
-        let conditions = [("Progressing", "False"), ("Degraded", "True"), ("Stalled", "True")];
-        let mut status = ensemble("", &conditions).status.expect("a status");
-        for condition in &mut status.conditions {
-            condition.reason = "RolloutStalled".to_owned();
-            condition.message = "do this".to_owned();
-        }
-        assert_eq!(lines(&status), [(Severity::Busy, "Do this".to_owned())]);
     }
 }

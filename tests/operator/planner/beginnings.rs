@@ -373,7 +373,7 @@ const MUTANTS: [(&str, Shows, Mutant); 13] = [
     ("any promoted members form the first quorum", migrates, |e, o, now| {
         misread(e, o, now, |o| {
             all_server_statuses(o)
-                .filter(|f| f.following == Some(false) && f.fenced)
+                .filter(|f| !f.following && f.fenced)
                 .for_each(|f| f.zxid_logged = Zxid(OLD));
         })
     }),

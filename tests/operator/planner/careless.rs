@@ -269,9 +269,7 @@ fn sees_no_deletion(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) 
 
 fn sees_no_data(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) -> Plan {
     let mut observed = observed.clone();
-    all_server_statuses(&mut observed)
-        .flat_map(|server_status| &mut server_status.memory)
-        .for_each(|memory| memory.data_bytes = 0);
+    all_server_statuses(&mut observed).for_each(|server_status| server_status.memory.data_bytes = 0);
     plan(ensemble, &observed, now)
 }
 

@@ -139,8 +139,7 @@ fn a_fenced_member_without_a_majority_waits_for_the_command_that_the_operator_na
 
 fn grants_elections_one_more_tick(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) -> Plan {
     let mut observed = observed.clone();
-    for absence in all_server_statuses(&mut observed).flat_map(|status| status.absences.iter_mut().flatten())
-    {
+    for absence in all_server_statuses(&mut observed).flat_map(|status| &mut status.absences) {
         absence.ms_ago = absence.ms_ago.saturating_sub(2000);
     }
     plan(ensemble, &observed, now)

@@ -11,7 +11,7 @@ pub(crate) const GI: u64 = 1 << 30;
 
 /// Says that 95 of 100 bytes are in use.
 fn nearly_full(server_status: &mut ServerStatus) {
-    (server_status.disk_free_bytes, server_status.disk_total_bytes) = (Some(5), Some(100));
+    (server_status.disk_free_bytes, server_status.disk_total_bytes) = (5, 100);
     server_status.disk_state = DiskState::Low;
 }
 

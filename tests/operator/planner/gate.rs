@@ -49,7 +49,7 @@ const CASES: &[Case] = &[
             let member = fake.member(3);
             member.revision = target;
             member.lie =
-                Some(|server_status| (server_status.synced, server_status.disk_slow) = (false, Some(true)));
+                Some(|server_status| (server_status.synced, server_status.disk_slow) = (false, true));
         },
         says: "zoo-3 was restarted and is not back yet: its disk is far behind those of the others",
     },
@@ -99,7 +99,7 @@ const CASES: &[Case] = &[
     },
     Case {
         voters: 3,
-        fault: |fake| (fake.compares, fake.member(3).mismatches) = (false, 1),
+        fault: |fake| fake.member(3).see_mismatches(1),
         says: "zoo-3 computed other digests than the leader sent",
     },
     Case {

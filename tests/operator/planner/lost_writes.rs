@@ -25,7 +25,7 @@ fn history(server_status: &mut ServerStatus, epochs: &[(i64, i64, i64)]) {
     };
     let last = row(&epochs[epochs.len() - 1]).zxid;
     (server_status.zxid_logged, server_status.zxid_committed) = (last, last);
-    server_status.epochs = Some(epochs.iter().map(row).collect());
+    server_status.epochs = epochs.iter().map(row).collect();
 }
 
 /// One reconcile. The first member is the leader.
@@ -99,7 +99,7 @@ fn a_higher_zxid_hides_no_loss() {
 fn a_member_without_a_table_hides_no_loss() {
     let older: Lie = |server_status| {
         PASSED(server_status);
-        server_status.epochs = None;
+        server_status.epochs.clear();
     };
     assert_eq!(loss(&mut intact(), [older; 3]), None, "only the order is known");
     assert_eq!(loss(&mut intact(), [older, older, PASSED]).as_deref(), Some(COMMITTED));
@@ -152,12 +152,12 @@ fn the_last_commit_of_a_stored_status_without_that_field_counts() {
 }
 
 fn keep(server_status: &mut ServerStatus) {
-    server_status.kept_histories = Some(vec![format!("kept-{}", server_status.my_id)]);
+    retain(server_status, &format!("kept-{}", server_status.my_id), true);
 }
 
 fn retain(server_status: &mut ServerStatus, name: &str, only_copy: bool) {
     server_status.set_aside =
-        Some(vec![RetainedDataStatus { name: name.to_owned(), reason: String::new(), only_copy }]);
+        vec![RetainedDataStatus { name: name.to_owned(), reason: String::new(), only_copy }];
 }
 
 /// Faults: only the member's log said that acknowledged writes were lost. The history of one member hid those of the others.
@@ -187,12 +187,10 @@ fn a_volume_stays_while_it_may_have_the_only_copy_of_a_write() {
     let cases: [(Lie, &str); 3] = [
         (|server_status| retain(server_status, "cut.5", true), "kubectl zk discard zoo zoo-2 cut.5"),
         (|server_status| retain(server_status, "kept-a b", true), "kubectl zk discard zoo zoo-2 'kept-a b'"),
-        (keep, "kubectl exec zoo-2 -- rm -r /var/lib/zookeeper/data/kept-2"),
+        (keep, "kubectl zk discard zoo zoo-2 kept-2"),
     ];
     for ((lie, command), is_asked) in cases.into_iter().flat_map(|case| [(case, false), (case, true)]) {
         let mut fake = with_volumes(None);
-        // Only an old server has no admin action that deletes retained data.
-        fake.compares = command.contains("discard");
         fake.member(2).lie = Some(lie);
         fake.run(1);
         if is_asked {

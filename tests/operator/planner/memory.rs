@@ -52,9 +52,9 @@ fn the_remedy_names_a_setting_that_overrides_the_limit() {
 }
 
 #[test]
-fn a_server_that_reports_no_memory_is_healthy() {
+fn a_server_without_a_limit_is_healthy() {
     let status = Fake::settled(ensemble(3, 0)).pass().status;
-    assert!(status.is_true(ConditionType::MemoryHealthy) && status.memory.is_none());
+    assert!(status.is_true(ConditionType::MemoryHealthy) && status.memory.as_deref() == Some("0%"));
 }
 
 /// Fault: the status said "ready" as soon as a killed member ran again.

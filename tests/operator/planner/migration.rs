@@ -26,7 +26,7 @@ fn stopped(zxids: &[i64]) -> World {
         let server_status = ServerStatus {
             my_id,
             role: Role::Looking,
-            following: Some(true),
+            following: true,
             current_epoch: 1,
             zxid_logged: Zxid(*zxid),
             ..ServerStatus::default()
@@ -107,7 +107,7 @@ impl World {
             Step::Promote { version, .. } => {
                 assert!(server_status.fenced && *version > server_status.zxid_logged);
                 (server_status.following, server_status.config_version, server_status.voters) =
-                    (Some(false), *version, voters);
+                    (false, *version, voters);
             }
             other => panic!("{other:?}"),
         }
@@ -116,9 +116,8 @@ impl World {
     /// The worst election: the quorum with the oldest data elects its newest member.
     fn elect(&mut self) -> Option<u64> {
         let all = self.observed.members.values().flat_map(|member| &member.server_status);
-        let mut voting: Vec<_> = all
-            .filter(|server_status| !server_status.fenced && server_status.following == Some(false))
-            .collect();
+        let mut voting: Vec<_> =
+            all.filter(|server_status| !server_status.fenced && !server_status.following).collect();
         voting.sort_by_key(|server_status| server_status.zxid_logged);
         let id = voting.get(self.observed.members.len() / 2)?.my_id.0;
         (self.server_status(id).role, self.server_status(id).synced) = (Role::Leader, true);
@@ -154,7 +153,7 @@ type Change = fn(&mut World);
 
 #[test]
 fn each_risk_stops_the_promotion_with_its_cause() {
-    let cases: [(Change, &str); 16] = [
+    let cases: [(Change, &str); 15] = [
         (|world| world.old().answers = true, "the old voters [1] still run"),
         (|world| world.observed.old.to_stop.push("scale".to_owned()), "Kubernetes still runs old voters"),
         (|world| drop(world.observed.old.reports.pop_last()), "not every member has confirmed"),
@@ -163,7 +162,6 @@ fn each_risk_stops_the_promotion_with_its_cause() {
         (|world| world.server_status(83).no_history = true, "do not follow the old ensemble"),
         (|world| world.server_status(83).role = Role::Observer, "do not follow the old ensemble"),
         (|world| world.server_status(83).digest_mismatches = 1, "the data of zoo-2 is corrupt"),
-        (|world| world.server_status(83).following = None, "spec.version"),
         (
             |world| world.ensemble.spec.bootstrap.iter_mut().for_each(|spec| spec.promote = false),
             "run `kubectl zk promote zoo`",

@@ -202,7 +202,7 @@ fn takes_each_reading_for_new(ensemble: &ZkEnsemble, observed: &Observed, now: T
 fn all_disks_have_free_space(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) -> Plan {
     let mut observed = observed.clone();
     all_server_statuses(&mut observed).for_each(|server_status| {
-        (server_status.disk_state, server_status.disk_total_bytes) = (DiskState::Unknown, None)
+        (server_status.disk_state, server_status.disk_total_bytes) = (DiskState::Unknown, 0)
     });
     plan(ensemble, &observed, now)
 }

@@ -3,6 +3,7 @@
 use zk_crd::{ConditionType, Phase, Reason};
 use zk_plan::{MemberId, Release, Revision, UpgradeDelay};
 
+use crate::beginnings::all_server_statuses;
 use crate::fake::{Fake, Quality, REFUSED, ensemble};
 
 /// An ensemble that has reloaded a limit, and its revision.
@@ -30,22 +31,21 @@ fn a_limit_restarts_no_member_and_one_that_was_away_gets_it_too() {
 #[test]
 fn the_status_names_a_member_that_lacks_the_limit() {
     let (mut fake, _) = reloaded();
-    fake.member(2).lie = Some(|server_status| {
-        server_status
-            .reload
-            .iter_mut()
-            .for_each(|reload| reload.settings.values_mut().for_each(String::clear))
-    });
+    fake.member(2).lie =
+        Some(|server_status| server_status.reload.settings.values_mut().for_each(String::clear));
     let status = fake.run(10).status;
     let ready = status.condition(ConditionType::Ready).expect("a condition");
     assert_eq!(ready.message, "zoo-2 has yet to reload spec.config");
 }
 
 #[test]
-fn servers_that_do_not_reload_get_the_limit_by_a_rollout() {
+fn servers_that_do_not_reload_a_key_get_it_by_a_rollout() {
     let (mut fake, _) = reloaded();
-    fake.spec().version = Some("0.1.0".to_owned());
-    fake.reloads = false;
+    fake.misreading = Some(|observed| {
+        all_server_statuses(observed)
+            .for_each(|server_status| drop(server_status.reload.settings.remove("maxClientCnxns")))
+    });
+    fake.spec().version = Some("0.4.9".to_owned());
     for limit in ["200", "300"] {
         fake.log.clear();
         fake.limit_connections(limit);

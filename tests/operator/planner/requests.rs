@@ -179,15 +179,11 @@ fn the_longest_copy_has_to_be_the_one_that_is_named() {
 /// has no vote during its resync, so it needs a recovery.
 #[test]
 fn a_voter_that_is_fenced_for_its_resync_gets_its_vote_back() {
-    let cases: [(bool, &[&str]); 2] = [(true, &[]), (false, &["kubectl zk recover zoo zoo-1"])];
-    for (is_current_release, commands) in cases {
-        let mut fake = Fake::settled(ensemble(3, 0));
-        fake.member(3).store.data = 1;
-        fake.run_until(|fake| fake.admin_actions() == ["fence zoo-3"]);
-        fake.compares = is_current_release;
-        fake.wipe(MemberId(2));
-        assert_eq!(repair_by_status(&mut fake), commands);
-    }
+    let mut fake = Fake::settled(ensemble(3, 0));
+    fake.member(3).store.data = 1;
+    fake.run_until(|fake| fake.admin_actions() == ["fence zoo-3"]);
+    fake.wipe(MemberId(2));
+    assert_eq!(repair_by_status(&mut fake), [""; 0]);
 }
 
 /// Fault: while the operator was down, a damaged member stayed out until a user acted.

@@ -416,17 +416,6 @@ fn fence_without_a_request(ensemble: &ZkEnsemble, observed: &Observed, now: Time
     Plan { steps, ..plan(ensemble, observed, now) }
 }
 
-/// A leader of an earlier release has wrong data, and a member with a new disk copies it.
-fn wrong_data_spreads(fake: &mut Fake) {
-    (fake.compares, fake.member(1).store.data) = (false, 1);
-    fake.wipe(MemberId(2));
-    fake.wipe(MemberId(101));
-}
-
-fn copies_are_witnesses(observed: &mut Observed) {
-    all_server_statuses(observed).for_each(|server_status| server_status.digest_mismatches = 0);
-}
-
 fn only_member_2_has_room(fake: &mut Fake) {
     [1, 3].into_iter().for_each(|id| fake.member(id).store.disk_critical = true);
 }
@@ -457,7 +446,7 @@ fn local_volume_on_a_cordoned_node(fake: &mut Fake) {
 }
 
 /// Each mutant goes just beyond what a rule allows.
-const AT_EDGES: [(&str, Wrong, &str, Story); 24] = [
+const AT_EDGES: [(&str, Wrong, &str, Story); 23] = [
     (
         "no quorum gate",
         Decides(|e, o, now| despite("a quorum is", plan(e, o, now), o)),
@@ -477,7 +466,6 @@ const AT_EDGES: [(&str, Wrong, &str, Story); 24] = [
         "could not start again",
         local_volume_on_a_cordoned_node,
     ),
-    ("a copy is a second witness", Reads(copies_are_witnesses), "the last right copy", wrong_data_spreads),
     ("any follower takes over", Reads(no_member_lags), "has the longest log", follower_lags_at_the_handover),
     ("a member that lags settles", Reads(no_member_lags), SETTLED, new_member_lags),
     ("a pause is ignored", Decides(pause_is_ignored), "the rollout is paused", paused),

@@ -5,7 +5,6 @@ use zk_crd::{RESYNC, ZkEnsemble};
 use zk_member_api::RetainedDataStatus;
 use zk_plan::{History, MemberId, Observed, Plan, ServerStatus, Timestamp, plan};
 
-use crate::beginnings::all_server_statuses;
 use crate::disk::with_volumes;
 use crate::fake::{Fake, Mutant, State, TICK};
 use crate::progress::repair_by_status;
@@ -35,8 +34,7 @@ fn changes_class(fake: &mut Fake) {
 fn deletes_claims(fake: &mut Fake) {
     fn has_cut_writes(server_status: &mut ServerStatus) {
         let name = "cut-100000007".to_owned();
-        server_status.set_aside =
-            Some(vec![RetainedDataStatus { name, reason: String::new(), only_copy: true }]);
+        server_status.set_aside = vec![RetainedDataStatus { name, reason: String::new(), only_copy: true }];
     }
 
     for (id, member) in &mut fake.members {
@@ -189,9 +187,17 @@ fn a_bound_holds_only_for_the_process_that_it_was_recorded_for() {
 }
 
 fn records_no_bound(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) -> Plan {
-    let mut observed = observed.clone();
-    all_server_statuses(&mut observed).for_each(|server_status| server_status.zxid_appended = None);
-    plan(ensemble, &observed, now)
+    let mut planned = plan(ensemble, observed, now);
+    planned.status.vote_bounds.clear();
+    planned
+}
+
+fn resyncs_only_with_a_leader(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) -> Plan {
+    let mut planned = plan(ensemble, observed, now);
+    if planned.status.leader.is_none() {
+        planned.steps.retain(|step| !matches!(step, zk_plan::Step::Resync { .. }));
+    }
+    planned
 }
 
 fn sees_no_restart(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) -> Plan {
@@ -206,7 +212,7 @@ fn any_old_data_stops_a_rescue(ensemble: &ZkEnsemble, observed: &Observed, now: 
         observed.members[&id]
             .server_status
             .as_ref()
-            .is_some_and(|server_status| server_status.set_aside.iter().flatten().next().is_some())
+            .is_some_and(|server_status| !server_status.set_aside.is_empty())
     };
     planned.steps.retain(|step| !matches!(step, zk_plan::Step::Move { member, .. } if has_old_data(*member)));
     planned
@@ -216,7 +222,11 @@ fn any_old_data_stops_a_rescue(ensemble: &ZkEnsemble, observed: &Observed, now: 
 fn the_oracles_catch_a_planner_that_waits_too_long_or_too_little() {
     let mutants: [(Mutant, Request, &str); 4] = [
         (records_no_bound, |fake| play(fake, changes_class, &mut Random::new(0)), "does not serve"),
-        (records_no_bound, |fake| play(fake, asks_for_resync, &mut Random::new(0)), "does not serve"),
+        (
+            resyncs_only_with_a_leader,
+            |fake| play(fake, asks_for_resync, &mut Random::new(0)),
+            "does not serve",
+        ),
         (
             any_old_data_stops_a_rescue,
             |fake| play(fake, deletes_claims, &mut Random::new(0)),

@@ -15,7 +15,9 @@ const ANSWER: &str = r#"{"command":"member","error":null,"version":"0.4.0","boot
 "inodes_free":1,"disk_full":false,"disk_stale":false,"disk_state":"ok","disk_reserve":true,
 "self_check":{"checked_ms_ago":null,"faults":[]},"draining":false,"fenced":false,"fence_reason":null,"no_history":false,
 "resync":{"phase":"Done","decided_ms_ago":7,"quarantine":"quarantine-1","error":null},"clean_marker":null,
-"uptime_ms":1,"client_port":2181,"sessions":3,"connections":3,"outstanding":0,"a_field_of_tomorrow":{"x":[1]}}"#;
+"zxid_appended":"0x300000004","disk_slow":false,"diverged":false,"trusted":false,"set_aside":[],"epochs":[],"following":false,
+"memory":{"limit_bytes":9,"data_bytes":1,"data_max_bytes":5,"full":false},"heals_alone":false,"absences":[],
+"reload":{"settings":{},"needs_restart":[],"refused_at":null},"uptime_ms":1,"client_port":2181,"sessions":3,"connections":3,"outstanding":0,"a_field_of_tomorrow":{"x":[1]}}"#;
 
 /// Fault: `checked_ms_ago` is null until a member first checked its files, and the whole answer counted for nothing.
 #[test]
@@ -31,7 +33,7 @@ fn a_members_answer_is_read_field_by_field_and_unknown_fields_are_ignored() {
     assert_eq!(server_status.digests[0].digest, "0x1234");
     assert_eq!(server_status.disk_used_percent(), Some(50));
     assert_eq!(server_status.epoch_fault(), None);
-    assert_eq!((server_status.disk(), server_status.self_check), (DiskState::Ok, Some(SelfCheck::default())));
+    assert_eq!((server_status.disk(), server_status.self_check), (DiskState::Ok, SelfCheck::default()));
     assert_eq!(server_status.resync.map(|resync| resync.phase), Some(ResyncPhase::Done));
 }
 

@@ -25,9 +25,8 @@ fn states(planned: &Plan) -> Vec<String> {
 fn when_the_leader_is_the_wrong_one_it_alone_is_named() {
     let mut fake = Fake::settled(ensemble(3, 0));
     fake.member(1).store.data = 1;
-    fake.compares = false;
-    fake.member(2).mismatches = 4;
-    fake.member(3).mismatches = 4;
+    fake.member(2).see_mismatches(4);
+    fake.member(3).see_mismatches(4);
     let planned = fake.pass();
     assert_eq!(planned.status.divergent, 1);
     assert_eq!(states(&planned), ["divergent", "saw a digest mismatch", "saw a digest mismatch"]);
@@ -42,7 +41,7 @@ fn when_the_leader_is_the_wrong_one_it_alone_is_named() {
 #[test]
 fn a_mismatch_seen_names_no_member_divergent() {
     let mut fake = Fake::settled(ensemble(3, 0));
-    (fake.compares, fake.member(2).mismatches) = (false, 1);
+    fake.member(2).see_mismatches(1);
     let planned = fake.pass();
     assert_eq!(planned.status.divergent, 0);
     assert_eq!(status_and_reason(&planned, ConditionType::MembersConsistent), ("False", "MismatchSeen"));

@@ -90,7 +90,7 @@ fn sicken(fake: &mut Fake, random: &mut Random) {
     }
     let member = fake.members.get_mut(&random.pick(&ids)).expect("it exists");
     match random.below(8) {
-        0 | 1 => (member.store.data, member.store.is_copy) = (1 + random.below(2), false),
+        0 | 1 => member.store.data = 1 + random.below(2),
         2 => member.mismatches += 1,
         3 => member.store.disk_low = true,
         4 => member.store.disk_critical = true,
@@ -106,7 +106,7 @@ fn sicken(fake: &mut Fake, random: &mut Random) {
 fn heal(fake: &mut Fake) {
     for member in fake.members.values_mut() {
         (member.store.data, member.mismatches, member.config_version) = (0, 0, 0);
-        (member.store.disk_low, member.store.disk_critical, member.store.is_copy) = (false, false, false);
+        (member.store.disk_low, member.store.disk_critical) = (false, false);
         (member.epoch_files_error, member.rotten, member.faults) = (None, false, Vec::new());
     }
     for store in fake.shelf.values_mut() {

@@ -193,7 +193,7 @@ impl Fake {
 
     /// Turns the server status of a member into that of a member of a migration.
     pub(super) fn migrating(&self, member: &FakeMember, server_status: &mut ServerStatus) {
-        server_status.following = Some(self.follows_old(member));
+        server_status.following = self.follows_old(member);
         if self.follows_old(member) {
             (server_status.voters, server_status.observers, server_status.config_version) =
                 (Vec::new(), Vec::new(), Zxid(0));

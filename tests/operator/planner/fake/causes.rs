@@ -17,7 +17,7 @@ const ELECTION_GRACE_SECONDS: i64 = 3;
 pub(super) fn check_memory(observed: &Observed, planned: &Plan, now: Timestamp) {
     let leader = planned.status.members.iter().find(|row| Some(&row.name) == planned.status.leader.as_ref());
     let memory =
-        leader.and_then(|row| observed.members.get(&MemberId(row.id))?.server_status.as_ref()?.memory);
+        leader.and_then(|row| Some(observed.members.get(&MemberId(row.id))?.server_status.as_ref()?.memory));
     let mut kills = observed.members.values().filter_map(|member| member.oom_killed_at);
     let due =
         memory.is_some_and(|memory| memory.full) || kills.any(|at| now.duration_since(at).as_secs() < 3600);

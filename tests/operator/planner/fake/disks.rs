@@ -80,7 +80,7 @@ impl Fake {
     pub(super) fn tell_disk(&self, id: MemberId, server_status: &mut ServerStatus) {
         let Some(size) = self.disks.measured.get(&id).filter(|_| self.disks.stored > 0) else { return };
         (server_status.disk_total_bytes, server_status.disk_free_bytes) =
-            (Some(*size), Some(size.saturating_sub(self.disks.stored)));
+            (*size, size.saturating_sub(self.disks.stored));
         if server_status.disk_state == DiskState::Unknown && self.members[&id].store.disk_low {
             server_status.disk_state = DiskState::Low;
         }

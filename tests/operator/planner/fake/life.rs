@@ -245,7 +245,7 @@ impl Fake {
         {
             // The fence goes with the data that it was for.
             let resync = Some((ResyncPhase::Syncing, decided));
-            let keeps_claim = self.compares && member.store.has_data() && !member.store.unusable;
+            let keeps_claim = member.store.has_data() && !member.store.unusable;
             let zxid = Zxid(self.acknowledged.get(&id).copied().unwrap_or_default());
             let claim = LogPosition { epoch: zxid.epoch(), zxid };
             let promised = member.store.promised.or(keeps_claim.then_some(claim));
@@ -366,7 +366,7 @@ impl FakeMember {
         (self.vote_bound, self.store.trusted, self.store.is_unverified) = (None, false, false);
         if self.store.no_history || self.store.empty {
             (self.store.data, self.store.no_history, self.store.empty) = (data, false, false);
-            (self.lag, self.store.is_copy) = (30, data != 0);
+            self.lag = 30;
         }
         if let Some((phase @ ResyncPhase::Syncing, _)) = &mut self.store.resync {
             *phase = ResyncPhase::Done;

@@ -76,8 +76,6 @@ pub(crate) enum State {
 pub(crate) struct Store {
     /// Which data it holds: members with the same number hold the same.
     pub(crate) data: u64,
-    /// Whether it has that data from a leader.
-    pub(crate) is_copy: bool,
     /// Whether it has no history, and therefore no vote.
     pub(crate) no_history: bool,
     /// Whether it votes with an empty history.
@@ -158,7 +156,7 @@ pub(crate) struct FakeMember {
     pub(crate) restarts: u32,
     /// When it was last killed for lack of memory.
     pub(crate) oom_killed_at: Option<Timestamp>,
-    /// Its memory limit in bytes. None for a server that reports none.
+    /// Its memory limit in bytes. None if it may use all of its node.
     pub(crate) memory_limit: Option<u64>,
     pub(crate) created_at: Timestamp,
     /// Transactions behind; caught up by ten a tick.
@@ -179,7 +177,7 @@ pub(crate) struct FakeMember {
     pub(crate) rotten: bool,
     /// The faults that its self-check found.
     pub(crate) faults: Vec<String>,
-    /// Those of the files before its last resync. Earlier releases report them until the next self-check.
+    /// Those of the files before its last resync. A check that began before the resync may still report them.
     pub(crate) old_faults: Vec<String>,
     /// The settings in force, and whether it refuses its present file.
     pub(crate) settings: Reloaded,
@@ -195,6 +193,14 @@ pub(crate) struct FakeMember {
     unusable_ticks: u32,
     /// Falsifies the server status that it reports.
     pub(crate) lie: Option<fn(&mut ServerStatus)>,
+}
+
+impl FakeMember {
+    /// Lets it report mismatches, and no join since its start that would have compared its data.
+    pub(crate) fn see_mismatches(&mut self, count: u64) {
+        self.mismatches = count;
+        self.lie = Some(|server_status| server_status.absences.clear());
+    }
 }
 
 pub(crate) struct Fake {
@@ -222,12 +228,7 @@ pub(crate) struct Fake {
     pub(crate) memory_limits: BTreeMap<Revision, u64>,
     /// Ticks for which Kubernetes leaves a pod on a lost node before it tells the pod to go.
     pub(crate) toleration: u32,
-    /// Whether the servers reload settings.
-    pub(crate) reloads: bool,
-    /// Whether the servers compare their data, and report all fields of the status. If false, they only count the digests in their
-    /// logs that do not fit the data.
-    pub(crate) compares: bool,
-    /// Those settings in the `zoo.cfg` of each revision.
+    /// The settings that servers reload, in the `zoo.cfg` of each revision.
     files: BTreeMap<Revision, Reloaded>,
     /// Secrets that do not exist, even if the resource names them.
     pub(crate) missing_secrets: Vec<String>,
@@ -331,8 +332,6 @@ impl Fake {
             data_bytes: 0,
             memory_limits: BTreeMap::new(),
             toleration: 0,
-            reloads: true,
-            compares: true,
             files: BTreeMap::new(),
             missing_secrets: Vec::new(),
             certificates: BTreeMap::new(),

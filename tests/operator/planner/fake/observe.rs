@@ -157,13 +157,15 @@ impl Fake {
     }
 
     /// The data may take half of the limit. A leader decides by the smallest voter.
-    fn memory(&self, member: &FakeMember, leads: bool) -> Option<MemoryStatus> {
-        let limit_bytes = member.memory_limit?;
+    fn memory(&self, member: &FakeMember, leads: bool) -> MemoryStatus {
+        const NODE_BYTES: u64 = 25_273_532_416;
+
+        let limit_bytes = member.memory_limit.unwrap_or(NODE_BYTES);
         let voters = if leads { self.wanted().voters } else { BTreeSet::new() };
         let limits = voters.iter().filter_map(|id| self.members.get(id)?.memory_limit);
         let data_max_bytes = limits.fold(limit_bytes, u64::min) / 2;
         let full = leads && self.data_bytes >= data_max_bytes;
-        Some(MemoryStatus { limit_bytes, data_bytes: self.data_bytes, data_max_bytes, full })
+        MemoryStatus { limit_bytes, data_bytes: self.data_bytes, data_max_bytes, full }
     }
 
     fn server_status(&self, id: MemberId, member: &FakeMember) -> ServerStatus {
@@ -209,10 +211,9 @@ impl Fake {
             synced_observers: all_synced(&membership.observers),
             config_version: Zxid(membership.version.0 + member.config_version),
             digests: self.digests(member, logged),
-            digest_mismatches: member.mismatches
-                + u64::from(!self.compares && store.data != 0 && !store.is_copy),
-            disk_free_bytes: Some(if store.disk_low { 1 << 20 } else { 500 << 30 }),
-            disk_total_bytes: Some(1000 << 30),
+            digest_mismatches: member.mismatches,
+            disk_free_bytes: if store.disk_low { 1 << 20 } else { 500 << 30 },
+            disk_total_bytes: 1000 << 30,
             disk_state: if store.disk_critical { DiskState::Critical } else { DiskState::Unknown },
             memory: self.memory(member, leads),
             fenced: store.fenced.is_some(),
@@ -221,7 +222,14 @@ impl Fake {
             promised: store.promised.or(member.vote_bound),
             no_history: store.no_history,
             zone: member.zone.clone(),
-            reload: self.reloads.then(|| member.reload_status()),
+            reload: member.reload_status(),
+            zxid_appended: Zxid(if leads { self.zxid } else { logged }),
+            epochs: self.epochs(logged),
+            absences: self.reported_absences(member),
+            set_aside: store.set_aside.clone(),
+            diverged: store.diverged,
+            trusted: store.trusted,
+            heals_alone: store.heals_alone,
             data_error: store.unusable.then(|| "history has a gap after 0x100000007".to_owned()),
             ..ServerStatus::default()
         };
@@ -230,12 +238,9 @@ impl Fake {
             decided_ms_ago: u64::try_from(self.now.duration_since(since).as_millis()).expect("the past"),
             ..ResyncReport::default()
         });
-        if self.compares {
-            self.add_recent_fields(member, &mut server_status);
-        }
         self.tell_wait(member, &mut server_status);
         self.tell_disk(id, &mut server_status);
-        server_status.self_check = Some(self_check(member, server_status.resync.as_ref()));
+        server_status.self_check = self_check(member, server_status.resync.as_ref());
         if self.ensemble.spec.old_ensemble().is_some() {
             self.migrating(member, &mut server_status);
         }
@@ -243,23 +248,6 @@ impl Fake {
             lie(&mut server_status);
         }
         server_status
-    }
-
-    /// Adds what a server that does not compare its data cannot report.
-    fn add_recent_fields(&self, member: &FakeMember, status: &mut ServerStatus) {
-        let store = &member.store;
-        let names = store.set_aside.iter().map(|item| item.name.clone());
-
-        status.zxid_appended = Some(if status.leads() { Zxid(self.zxid) } else { status.zxid_logged });
-        status.epochs = Some(self.epochs(status.zxid_logged.0));
-        status.absences = Some(self.reported_absences(member));
-        status.kept_histories = Some(names.filter(|name| name.starts_with("kept-")).collect());
-        status.set_aside = Some(store.set_aside.clone());
-        status.diverged = Some(store.diverged);
-        status.trusted = Some(store.trusted);
-        status.heals_alone = Some(store.heals_alone);
-        status.disk_slow = Some(false);
-        status.following = Some(false);
     }
 }
 

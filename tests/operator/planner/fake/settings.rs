@@ -15,9 +15,9 @@ impl Fake {
         self.record_memory_limit();
     }
 
-    /// A member reads its file when it starts, and now and then if it reloads. Returns whether it refuses the file.
+    /// A member reads its file when it starts, and now and then. Returns whether it refuses the file.
     pub(super) fn read_settings(&mut self, id: MemberId) -> bool {
-        let due = self.reloads && (self.now.as_second() / TICK).unsigned_abs() % 5 == id.0 % 5;
+        let due = (self.now.as_second() / TICK).unsigned_abs() % 5 == id.0 % 5;
         let Some(member) = self.members.get_mut(&id) else { return false };
         if let Some(file) = self.files.get(&member.revision)
             && (due || matches!(member.state, State::Booting(_)))

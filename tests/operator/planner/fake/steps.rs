@@ -43,7 +43,6 @@ impl Fake {
             }
             Step::Purge { member, .. } => self.disks.purging.push(*member),
             Step::AllowSelfRepair { member, alone } => {
-                assert!(self.compares, "only a server that can heal alone is told");
                 let before = std::mem::replace(&mut self.member(member.0).store.heals_alone, *alone);
                 assert_ne!(before, *alone, "it knows that already");
             }
@@ -305,23 +304,8 @@ impl Fake {
             "member {id} gives up the data of the majority:\n{}",
             self.picture()
         );
-        self.check_last_right_copy(id, &holders(right));
         let agree = holders(right).into_iter().filter(|other| *other != id).count();
         assert!(agree >= quorum, "member {id} is to copy what {agree} voters hold:\n{}", self.picture());
-    }
-
-    /// Data 0 is right. `sources` hold the leader's data. A server that compares hands out no tree that contradicts its log, which
-    /// the simulator checks. Of the others, only the one whose log contradicts the tree can show that it is wrong.
-    fn check_last_right_copy(&self, id: MemberId, sources: &[MemberId]) {
-        let is_right = |store: &Store| store.data == 0 && store.has_data() && !store.unusable;
-        let is_last = is_right(&self.members[&id].store)
-            && !self.stores().any(|(other, store)| other != id && is_right(store));
-        let witnesses = sources.iter().filter(|source| !self.members[*source].store.is_copy).count();
-        assert!(
-            self.compares || !is_last || witnesses == 0 || witnesses >= self.wanted().quorum(),
-            "member {id} gives up the last right copy:\n{}",
-            self.picture()
-        );
     }
 
     fn unfence(&mut self, id: MemberId) {
@@ -345,7 +329,7 @@ impl Fake {
             let is_covered = if store.unusable {
                 store.promised.is_some_and(|promised| self.covers(promised))
             } else {
-                self.compares && store.fenced.is_some()
+                store.fenced.is_some()
             };
             let has_holder =
                 self.members.iter().any(|(other, m)| *other != id && m.store.has_data() && !m.store.unusable);
