@@ -197,13 +197,10 @@ pub enum Command {
         #[command(flatten)]
         ask: AskArgs,
     },
-    /// Remove old logs and snapshots now, as autopurge does, or the data that an earlier resync quarantined.
+    /// Remove old logs and snapshots now, as autopurge does.
     Purge {
         #[command(flatten)]
         ask: AskArgs,
-        /// Name of the directory to remove instead, `quarantine-TIME`.
-        #[arg(long, value_name = "NAME")]
-        quarantine: Option<String>,
     },
     /// Change the members of the ensemble, as `reconfig` in zkCli.sh does. The server of this configuration must be
     /// the leader.

@@ -73,7 +73,7 @@ fn run(command: Command) -> anyhow::Result<Exit> {
             let [joining, leaving, members] = [add, remove, members].map(TextOrList::some);
             send_action(ask, &AdminAction::Reconfig { joining, leaving, members, version })
         }
-        Command::Purge { ask, quarantine } => send_action(ask, &AdminAction::Purge { quarantine }),
+        Command::Purge { ask } => send_action(ask, &AdminAction::Purge {}),
         Command::Discard { name, ask } => send_action(ask, &AdminAction::Discard { name }),
         Command::Aside { config, output } => {
             server::load_config(&config.sources()).map_or_else(Ok, |config| {

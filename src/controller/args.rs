@@ -71,6 +71,6 @@ pub struct LocalArgs {
     pub server_binary: Option<PathBuf>,
     /// Client port of member 1. Each further member uses the next port. The admin, quorum and election ports are 100,
     /// 200 and 300 higher.
-    #[arg(long, value_name = "N", alias = "client-port", default_value_t = 2181)]
+    #[arg(long, value_name = "N", default_value_t = 2181)]
     pub base_port: u16,
 }

@@ -121,12 +121,8 @@ fn log(format: LogFormat) {
 
 /// The filter that the text of `$RUST_LOG` asks for, or the default if that text is missing or wrong.
 fn log_filter(text: Option<&str>) -> EnvFilter {
-    // Users name the program, as in `info,zk_operator=debug`, but its log lines come from this crate. Filters for earlier
-    // releases call the module `manager` by the name `controller`.
-    let directives = text.map(|text| {
-        text.replace("zk_operator::controller", "zk_controller::manager")
-            .replace("zk_operator", "zk_controller")
-    });
+    // Users name the program, as in `info,zk_operator=debug`, but its log lines come from this crate.
+    let directives = text.map(|text| text.replace("zk_operator", "zk_controller"));
     let asked = directives.and_then(|directives| EnvFilter::try_new(directives).ok());
     asked.unwrap_or_else(|| EnvFilter::new("info,kube_runtime=warn"))
 }

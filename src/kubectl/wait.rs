@@ -146,15 +146,12 @@ mod tests {
 
     #[test]
     fn a_restart_ends_with_its_own_rollout() {
-        let accepted =
-            |value| format!("renewedAt: 2026-01-01T00:00:00Z, lastRequests: {{ {RESTARTED_AT}: {value} }},");
+        let accepted = |value| format!("lastRequests: {{ {RESTARTED_AT}: {value} }},");
         for (before, rollout, expected) in [
             (accepted("Z"), "phase: Complete, revision: new", "open"),
             (accepted("B"), "phase: Waiting, revision: new", "open"),
             (accepted("B"), "phase: Complete, revision: new", "done"),
             (accepted("B"), "phase: Stalled, revision: new", "failed"),
-            (String::new(), "phase: Complete, revision: old", "open"),
-            (String::new(), "phase: Complete, revision: new", "done"),
         ] {
             assert_eq!(
                 outcome(RESTARTED_AT, "B", &format!("{before} rollout: {{ {rollout} }}")),

@@ -65,8 +65,7 @@ async fn member(identity: Option<&(Certificate, KeyPair)>) -> (u16, JoinHandle<S
 /// The result of an admin action, and what the member has read.
 async fn send(tls: &MemberTls, identity: Option<&(Certificate, KeyPair)>) -> (Result<(), String>, String) {
     let (port, read) = member(identity).await;
-    let result =
-        action("127.0.0.1", port, Some(tls), "the-token", &AdminAction::Purge { quarantine: None }).await;
+    let result = action("127.0.0.1", port, Some(tls), "the-token", &AdminAction::Purge {}).await;
     (result.map(drop).map_err(|error| error.to_string()), read.await.expect("no panic"))
 }
 

@@ -1773,7 +1773,9 @@ spec:
                     type: object
                   podMonitor:
                     default: false
-                    description: Whether to create a PodMonitor for the members.
+                    description: >-
+                      Whether to create a PodMonitor for the members. It has no effect while the
+                      chart's PodMonitor, which covers all ensembles, is enabled.
                     type: boolean
                 type: object
               networkPolicy:
@@ -4884,7 +4886,7 @@ spec:
                 nullable: true
                 type: string
               awaitedZxid:
-                description: "Internal to the operator: earlier versions wrote this field in place of `lastCommit`, and this version only reads it."
+                description: "Internal to the operator: a stored status may have this field in place of `lastCommit`. The operator only reads it."
                 nullable: true
                 type: string
               backup:
@@ -5686,9 +5688,7 @@ spec:
                     nullable: true
                     type: string
                   lastCompletedRelease:
-                    description: |-
-                      Internal to the operator: the server image and a hash of what the operator's version added to the revision `lastCompleted`.
-                      If it is absent, that was the first release.
+                    description: "Internal to the operator: the server image and a hash of what the operator's version added to the revision `lastCompleted`."
                     nullable: true
                     type: string
                   lastStep:

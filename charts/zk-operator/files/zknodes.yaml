@@ -225,7 +225,7 @@ spec:
                 default: []
                 description: |-
                   `Ready` is true when the path, its credentials, its quota and its limits are in force. Otherwise its reason is
-                  `NotApplied`, `QuotaRefused`, `LimitsRefused`, or `PathVanished` if the path was gone and the operator created it
+                  `NotApplied`, `QuotaRefused`, `LoginRefused`, or `PathVanished` if the path was gone and the operator created it
                   again. `Adopted` is true if the resource took over a path that existed. `ForeignQuota` appears while a path above or
                   below has a quota. `Stalled` appears if the ensemble refuses a part of the spec, or after 10 minutes of `NotApplied`.
                 items:
@@ -284,9 +284,7 @@ spec:
                 nullable: true
                 type: string
               credentialsFingerprint:
-                description: |-
-                  Internal to the operator: a hash of the credentials in force. It includes the token of the ensemble, so it does not help to
-                  guess the password.
+                description: "Internal to the operator: a stored status may have this hash of the credentials. The operator removes it."
                 nullable: true
                 type: string
               observedGeneration:

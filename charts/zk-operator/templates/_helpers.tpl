@@ -40,12 +40,8 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- printf "%s/%s" (trimSuffix "/" $registry) .image.repository | trimPrefix "/" }}
 {{- end }}
 
-{{/* After `helm upgrade --reuse-values` from chart 0.1.0, the values have only those keys of `serverImage` that the user set. */}}
 {{- define "zk-operator.serverImage" -}}
-{{- $image := dict "registry" "ghcr.io" "repository" "zkensemble/zk-server" }}
-{{- range $key, $value := .Values.serverImage }}
-{{- $_ := set $image $key $value }}
-{{- end }}
+{{- $image := .Values.serverImage }}
 {{- /* The tag of a build can differ from the version that its operator knows. */}}
 {{- $own := ternary .Chart.AppVersion "" (empty (or .Values.image.tag .Values.image.digest)) }}
 {{- include "zk-operator.repository" (dict "root" . "image" $image) }}{{ with $image.tag | default $own }}:{{ . }}{{ end }}

@@ -59,7 +59,7 @@ spec:
             - --leader-elect={{ .Values.leaderElection.enabled }}
             - --lease-name={{ include "zk-operator.fullname" . }}
             - --concurrency={{ .Values.concurrency }}
-            - --max-concurrent-rollouts={{ .Values.maxConcurrentRollouts | default 1 }}
+            - --max-concurrent-rollouts={{ .Values.maxConcurrentRollouts }}
             - --log-format={{ .Values.logFormat }}
             {{- range .Values.watchNamespaces }}
             - --namespace={{ . }}

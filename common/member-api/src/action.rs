@@ -61,11 +61,8 @@ pub enum AdminAction {
     },
     /// Delete old data that the member has retained.
     Discard { name: String },
-    /// Remove old logs and snapshots now, or a quarantine of an earlier resync.
-    Purge {
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        quarantine: Option<String>,
-    },
+    /// Remove old logs and snapshots now.
+    Purge {},
     /// Call these members once at these addresses, unless they are connected. DNS may not have the addresses yet.
     Connect { addresses: Vec<(i64, IpAddr)> },
     /// With `data.unusable=wait`: whether to replace damaged data if no `resync` comes for 30 s. It outlasts a restart.

@@ -218,18 +218,8 @@ impl ActionHandler {
                 return Ok(json!({ "connecting": true }));
             }
             AdminAction::Heal { alone } => return self.set_heals_alone(alone).await,
-            AdminAction::Purge { quarantine: None } => return self.purge().await,
-            AdminAction::Purge { quarantine: Some(name) } if !name.starts_with("quarantine-") => {
-                return Err(ActionFailure::new(
-                    FailureKind::State,
-                    format!(
-                        "there is no quarantine {name:?}; `zk-server discard` deletes other retained data"
-                    ),
-                ));
-            }
-            AdminAction::Purge { quarantine: Some(name) } | AdminAction::Discard { name } => {
-                return self.discard(name).await;
-            }
+            AdminAction::Purge {} => return self.purge().await,
+            AdminAction::Discard { name } => return self.discard(name).await,
             AdminAction::Promote { members, version } => return self.promote(&members, version.0).await,
             AdminAction::Resync { reason } => {
                 self.require_headroom().await?;

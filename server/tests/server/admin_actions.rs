@@ -337,8 +337,8 @@ fn a_member_quarantines_its_data_and_takes_the_leaders() {
         names.filter(|name| name.starts_with("quarantine-")).collect::<Vec<_>>()
     };
     eventually("one quarantine is kept", || names().len() == 1);
-    let (code, text) = command(&ensemble.members[one], &["purge", "--quarantine", &names()[0]]);
+    let (code, text) = command(&ensemble.members[one], &["discard", &names()[0]]);
     assert!(code == Some(0) && names().is_empty(), "{text}");
-    let (code, text) = command(&ensemble.members[one], &["purge", "--quarantine", "version-2"]);
-    assert!(code == Some(1) && text.contains("no quarantine"), "{text}");
+    let (code, text) = command(&ensemble.members[one], &["discard", "version-2"]);
+    assert!(code == Some(1) && text.contains("version-2"), "{text}");
 }

@@ -136,8 +136,7 @@ fn no_purge_and_no_resync_removes_a_kept_history() {
         });
     }
     assert!(action(&["purge"]));
-    let kept = named(&member.data(), "kept-").pop().expect("a copy");
-    assert!(!action(&["purge", "--quarantine", &kept.file_name().expect("name").to_string_lossy()]));
+    let kept = named(&member.data(), "kept-").pop().expect("a purge leaves a kept history");
     member.terminate();
     member.start();
     assert_eq!(kept_nodes(member, "old"), 100);

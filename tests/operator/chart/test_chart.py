@@ -79,9 +79,6 @@ IMAGES = [
     ("image.registry=my-host", f"my-host/{OPERATOR}", f"ghcr.io/{SERVER}"),
     ("serverImage.registry=,serverImage.repository=zk,serverImage.tag=1.0-rc.1", f"ghcr.io/{OPERATOR}", "zk:1.0-rc.1"),
     # As after `helm upgrade --reuse-values` from chart 0.1.0.
-    ("imageRegistry=null,serverImage=null", f"ghcr.io/{OPERATOR}", f"ghcr.io/{SERVER}"),
-    ("serverImage=null,imageRegistry=my-host", f"my-host/{OPERATOR}", f"my-host/{SERVER}"),
-    ("serverImage.registry=null,serverImage.repository=null,serverImage.tag=next", f"ghcr.io/{OPERATOR}", f"ghcr.io/{SERVER}:next"),
 ]
 
 
@@ -124,13 +121,6 @@ def test_a_value_that_means_nothing_is_refused_by_name(setting, named):
 def test_several_replicas_without_a_lease_are_refused():
     run = helm("template", "zk-operator", CHART, "--set", "replicas=2,leaderElection.enabled=false")
     assert run.returncode != 0 and "leaderElection" in run.stderr, run.stderr
-
-
-@pytest.mark.full
-def test_no_argument_is_empty_with_the_values_of_the_first_release():
-    """Fault: after `helm upgrade --reuse-values`, the operator got `--max-concurrent-rollouts=` and did not start."""
-    (deployment,) = (found for found in objects("--set", "maxConcurrentRollouts=null,metrics.authentication=null") if found["kind"] == "Deployment")
-    assert not [argument for argument in deployment["spec"]["template"]["spec"]["containers"][0]["args"] if argument.endswith("=")]
 
 
 def test_the_values_of_the_manual_turn_monitoring_on(tmp_path):
