@@ -185,15 +185,14 @@ impl StepContext<'_> {
         let desired = self.desired_state(plan, observation);
 
         // The first case: a new member is still an observer. The budget protects its pod in the voters' StatefulSet, although it
-        // has no vote, and only a restart may repair such a pod. While there is such a member, no restart asks the budget,
+        // has no vote, and only a restart may repair such a pod. While there is such a member, no budget holds up a restart,
         // whichever pod it stops.
         let has_future_voter =
             desired.members.observers.iter().any(|id| Component::of(*id) == Component::Voter);
-        let outcome = if has_future_voter {
-            delete(&pods, name, uid, grace).await?
-        } else {
-            evict(&pods, name, uid, grace).await?
-        };
+        let outcome = evict(&pods, name, uid, grace).await?;
+        if has_future_voter && matches!(outcome, StopOutcome::Refused(_)) {
+            return Ok(delete(&pods, name, uid, grace).await?);
+        }
 
         // The second case: the ensemble's own budget also refuses while a sidecar fails, or while another of more than three
         // voters has not *joined*: it takes no part, or has not caught up. The planner has seen that a quorum remains, and only a

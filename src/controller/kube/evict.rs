@@ -3,7 +3,7 @@
 //! The API server refuses an eviction that the disruption budget does not allow. So a rollout and the drain of a node do not
 //! take two members at once. Each request names the pod's UID, so it never hits a newer pod with the same name.
 //!
-//! There are two exceptions, in which no budget is asked. [`evict`] deletes the pod if no eviction can succeed, and a caller may
+//! There are two exceptions, in which no budget is asked. [`evict`] deletes the pod if two budgets select it, and a caller may
 //! use [`delete`] where the budget would block the very restart that brings a failed member back.
 
 use k8s_openapi::api::core::v1::Pod;
@@ -31,7 +31,8 @@ pub(super) enum StopOutcome {
 /// Stops the pod `name` with this UID, with a grace period of `grace` seconds.
 ///
 /// # Errors
-/// The API server refused for a reason other than a budget.
+/// The API server refused for a reason other than a budget, such as an admission policy or a missing permission. That is no
+/// [`StopOutcome::Refused`], because a caller may overrule only a budget.
 pub(super) async fn evict(
     pods: &Api<Pod>,
     name: &str,
@@ -61,7 +62,7 @@ pub(super) async fn evict(
     }
 
     // To wait would not help here, and would stop the rollout for good.
-    if is_eviction_impossible(&status) {
+    if has_two_budgets(&status) {
         return delete(pods, name, uid, grace).await;
     }
 
@@ -85,11 +86,9 @@ pub(super) async fn delete(
     Ok(if deleted { StopOutcome::Stopping } else { StopOutcome::Gone })
 }
 
-/// Whether no eviction can succeed: a second budget selects the pod, or evictions are forbidden. Each 403 counts as the latter,
-/// because the role of an earlier version of the operator lacks that permission.
-fn is_eviction_impossible(status: &Status) -> bool {
-    let has_two_budgets = status.code == 500 && status.message.contains("more than one PodDisruptionBudget");
-    status.is_forbidden() || has_two_budgets
+/// Whether a second budget selects the pod, so that no eviction can succeed.
+fn has_two_budgets(status: &Status) -> bool {
+    status.code == 500 && status.message.contains("more than one PodDisruptionBudget")
 }
 
 /// Returns the message of the disruption budget that has refused. None for another refusal.
@@ -105,6 +104,12 @@ fn budget_refusal(status: &Status) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use axum::http::StatusCode;
+    use axum::routing::post;
+    use axum::{Json, Router};
+    use serde_json::json;
+
+    use super::super::api_message;
     use super::*;
 
     fn status(text: &str) -> Status {
@@ -125,17 +130,34 @@ mod tests {
             r#"{"status":"Failure","reason":"TooManyRequests","details":{"retryAfterSeconds":1},"code":429}"#,
         );
         assert_eq!(budget_refusal(&overloaded), None);
-        assert!(!is_eviction_impossible(&refused) && !is_eviction_impossible(&overloaded));
+        assert!(!has_two_budgets(&refused) && !has_two_budgets(&overloaded));
+    }
+
+    /// Fault: a policy that denied evictions, as in a change freeze, made the operator delete the pod past its budget.
+    #[tokio::test]
+    async fn a_denied_eviction_is_an_error_with_the_denial_and_no_deletion() {
+        let denial =
+            json!({ "status": "Failure", "reason": "Forbidden", "code": 403, "message": "a change freeze" });
+        let api = Router::new()
+            .route(
+                "/api/v1/namespaces/n/pods/zoo-0/eviction",
+                post(async move || (StatusCode::FORBIDDEN, Json(denial))),
+            )
+            .fallback(async || Json(json!({ "apiVersion": "v1", "kind": "Pod" })));
+        let pods = Api::namespaced(kube::Client::new(api, "n"), "n");
+
+        let outcome = evict(&pods, "zoo-0", "uid", 1).await;
+
+        assert_eq!(outcome.map_err(|error| api_message(&error)), Err("a change freeze".to_owned()));
     }
 
     #[test]
-    fn a_role_of_an_earlier_version_and_a_second_budget_stop_no_rollout() {
-        assert!(is_eviction_impossible(&status(r#"{"status":"Failure","reason":"Forbidden","code":403}"#)));
+    fn a_second_budget_stops_no_rollout() {
         let message = "This pod has more than one PodDisruptionBudget, which the eviction subresource does not support.";
-        assert!(is_eviction_impossible(&status(&format!(
+        assert!(has_two_budgets(&status(&format!(
             r#"{{"status":"Failure","message":"{message}","code":500}}"#
         ))));
-        assert!(!is_eviction_impossible(&status(
+        assert!(!has_two_budgets(&status(
             r#"{"status":"Failure","message":"etcdserver: request timed out","code":500}"#
         )));
     }
