@@ -69,7 +69,7 @@ spec:
     schedule: "0 3 * * *"
     retentionPolicy: 30d
   metrics:
-    # This needs the Prometheus Operator. Remove it if the chart has metrics.podMonitor.enabled, which scrapes the members of all ensembles.
+    # This needs the Prometheus Operator. It has no effect if the chart has metrics.podMonitor.enabled, which scrapes the members of all ensembles.
     podMonitor: true
     # kube-prometheus-stack selects only monitors with the name of its Helm release.
     labels: { release: kube-prometheus-stack }

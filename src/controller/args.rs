@@ -44,6 +44,9 @@ pub struct RunArgs {
     /// version of this operator. After a change, ensembles restart as --max-concurrent-rollouts allows.
     #[arg(long, value_name = "REPOSITORY[:TAG]", env = "ZK_SERVER_IMAGE", default_value_t)]
     pub server_image: ServerImage,
+    /// Create no PodMonitor for an ensemble with `spec.metrics.podMonitor`, because another one covers all members.
+    #[arg(long)]
+    pub no_pod_monitors: bool,
     /// Format of log lines on standard error. $RUST_LOG sets the log level.
     #[arg(long, value_enum, default_value_t = LogFormat::Text)]
     pub log_format: LogFormat,

@@ -50,7 +50,7 @@ pub struct Tenant {
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MetricsSpec {
-    /// Whether to create a PodMonitor for the members.
+    /// Whether to create a PodMonitor for the members. It has no effect while the chart's PodMonitor, which covers all ensembles, is enabled.
     pub pod_monitor: bool,
     /// Additional labels of the PodMonitor, by which your Prometheus selects it.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]

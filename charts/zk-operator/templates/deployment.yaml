@@ -61,6 +61,9 @@ spec:
             - --concurrency={{ .Values.concurrency }}
             - --max-concurrent-rollouts={{ .Values.maxConcurrentRollouts }}
             - --log-format={{ .Values.logFormat }}
+            {{- if .Values.metrics.podMonitor.enabled }}
+            - --no-pod-monitors
+            {{- end }}
             {{- range .Values.watchNamespaces }}
             - --namespace={{ . }}
             {{- end }}

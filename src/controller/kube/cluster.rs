@@ -31,6 +31,8 @@ pub struct Cluster {
     pub(super) agent_image: String,
     /// The operator's part of the members' templates.
     pub(super) release: Release,
+    /// Whether an ensemble that asks for a PodMonitor of its own gets one.
+    pub(super) creates_pod_monitors: bool,
     pub(super) missing_permissions: Arc<MissingPermissions>,
 }
 
@@ -54,6 +56,7 @@ impl Cluster {
             names: Arc::default(),
             agent_image: String::new(),
             release: Release::own().clone(),
+            creates_pod_monitors: true,
             missing_permissions: Arc::default(),
         }
     }
@@ -62,6 +65,12 @@ impl Cluster {
     #[must_use]
     pub fn with_missing_permissions(self, missing_permissions: Arc<MissingPermissions>) -> Self {
         Self { missing_permissions, ..self }
+    }
+
+    /// With false, no ensemble gets a PodMonitor of its own. Beside that of the chart, it would scrape each member a second time.
+    #[must_use]
+    pub fn with_pod_monitors(self, creates_pod_monitors: bool) -> Self {
+        Self { creates_pod_monitors, ..self }
     }
 
     /// Sets the image of the agents, and that of members whose resource names none.

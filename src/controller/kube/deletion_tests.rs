@@ -233,3 +233,17 @@ async fn a_set_on_hold_keeps_its_template_and_can_be_deleted_without_its_pvcs() 
     assert_eq!(image, zk_plan::ServerImage::default().to_string());
     assert!(api.has(&path(PVCS, "data-zoo-0")));
 }
+
+/// Fault: with both PodMonitors, Prometheus scraped each member twice.
+#[tokio::test]
+async fn the_pod_monitor_of_an_ensemble_goes_if_another_one_covers_all_members() {
+    const MONITOR: &str = "/apis/monitoring.coreos.com/v1/namespaces/n/podmonitors/zoo";
+    let mut api = FakeApi::start();
+    let zoo = api.ensemble("zoo", "metrics: { podMonitor: true }");
+    reconcile(&api, &zoo).await;
+    assert!(api.has(MONITOR));
+
+    api.cluster = api.cluster.clone().with_pod_monitors(false);
+    reconcile(&api, &zoo).await;
+    assert!(!api.has(MONITOR));
+}

@@ -210,6 +210,7 @@ impl StepContext<'_> {
         let earlier_config = if is_own_revision { None } else { observation.config(&desired.revision) };
 
         let mut manifests = desired.manifests();
+        manifests.retain(|manifest| manifest.kind != POD_MONITOR || self.cluster.creates_pod_monitors);
         for manifest in &mut manifests {
             put_settings(manifest, &plan.settings, earlier_config);
         }

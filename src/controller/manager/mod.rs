@@ -155,6 +155,7 @@ async fn run_controllers(
         let cache = Arc::new(Cache::default());
         let cluster = Cluster::new(client.clone(), nodes.clone(), cache.clone(), upgrade_slots.clone())
             .with_images(args.agent_image.clone(), args.server_image.clone())
+            .with_pod_monitors(!args.no_pod_monitors)
             .with_missing_permissions(report.metrics.watches.missing_permissions.clone());
         let shared = Arc::new(ControllerState {
             cluster,

@@ -535,6 +535,7 @@ spec:
             - --concurrency=32
             - --max-concurrent-rollouts=1
             - --log-format=json
+            - --no-pod-monitors
           env:
             - name: POD_NAMESPACE
               valueFrom:
