@@ -80,7 +80,7 @@ pub(super) async fn resync(
     let (pod, token) = (&member(&ensemble, word)?.name, token(cluster, name).await?);
     let (_forward, port, server_status) = ask(cluster, scope, pod).await?;
     ensure!(
-        server_status.has_unusable_data(),
+        server_status.data().is_unusable(),
         "{pod} reports no fault of its data, and a status that says otherwise is out of date. Without --direct, the operator resyncs it all the same"
     );
     let action = AdminAction::Resync { reason: "a user asked for it".to_owned() };

@@ -44,8 +44,8 @@ pub use k8s_openapi::jiff::Timestamp;
 pub use zk_crd::Phase;
 use zk_crd::{ZkEnsemble, ZkEnsembleStatus};
 pub use zk_member_api::{
-    Digest, DiskState, HistoryPresence, MemoryStatus, ReloadStatus, ResyncPhase, ResyncReport, Role,
-    SelfCheck, Zxid,
+    Digest, DiskState, MemberData, MemoryStatus, ReloadStatus, ResyncPhase, ResyncReport, Role, SelfCheck,
+    Zxid,
 };
 
 pub use self::held_template::HeldTemplate;
@@ -55,6 +55,7 @@ pub use self::step::{MembershipChange, Step, StepKey};
 pub use crate::membership::{MemberId, Membership};
 pub use crate::observation::certificates::{Certificate, CertificateFault};
 pub use crate::observation::consistency::Consistency;
+pub use crate::observation::fence::Fence;
 pub use crate::observation::history::{Disk, History, NO_LEADER_GRACE_SECONDS};
 pub use crate::observation::loss::{Loss, out_of_service_command};
 pub use crate::observation::memory_limit::{MemoryRemedy, TooSmall};

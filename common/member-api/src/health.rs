@@ -1,36 +1,10 @@
-//! What the server status of a member says about its history, its disk and its epoch files.
+//! What the server status of a member says about its problems, its disk and its epoch files.
 
+use crate::member_data::MemberData;
 use crate::server_status::ServerStatus;
 use crate::states::{DiskState, ResyncPhase, Role};
-use crate::zxid::Zxid;
-
-/// Whether a member has a history.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum HistoryPresence {
-    /// It has transactions, or took part in an epoch.
-    History,
-    /// It has nothing, and therefore no vote. It waits until the operator lets it begin, or until it gets a history
-    /// from a leader.
-    Nothing,
-    /// Unknown: it still reads its disk, or it was asked to begin and has not done so yet.
-    Open,
-}
 
 impl<Id> ServerStatus<Id> {
-    /// Whether the member has a history. A member that has just started reports neither, so the answer is
-    /// [`HistoryPresence::Open`].
-    #[must_use]
-    pub fn past(&self) -> HistoryPresence {
-        let epochs = self.accepted_epoch_disk.max(self.current_epoch_disk);
-        // Data that cannot be used still counts as a history.
-        let has_history = self.zxid_logged > Zxid(0) || epochs > Some(0) || self.data_error.is_some();
-        match (self.no_history, has_history) {
-            (true, _) => HistoryPresence::Nothing,
-            (false, true) => HistoryPresence::History,
-            (false, false) => HistoryPresence::Open,
-        }
-    }
-
     /// Whether it says that it leads. A standalone server counts as a leader.
     #[must_use]
     pub fn leads(&self) -> bool {
@@ -90,19 +64,6 @@ impl<Id> ServerStatus<Id> {
         self.resyncing() && is_late && self.synchronization.is_none() && !self.disk_pressure()
     }
 
-    /// Whether the member has restored or copied files, and withholds its vote for absent voters. It reports that as a `data_error`,
-    /// but the files are not damaged. They may be the newest that are left.
-    #[must_use]
-    pub const fn waits_with_files(&self) -> bool {
-        self.data_error.is_some() && !self.awaited_voters.is_empty()
-    }
-
-    /// Whether the member has found its data damaged or wrong.
-    #[must_use]
-    pub const fn has_unusable_data(&self) -> bool {
-        self.data_error.is_some() && !self.waits_with_files()
-    }
-
     /// The problems that a member knows by itself, by their reasons in the operator's status, and whether it has each. The server
     /// and the operator both export them for the alerts. One cause gives one problem, besides `NoLeader`.
     #[must_use]
@@ -110,16 +71,15 @@ impl<Id> ServerStatus<Id> {
         let has_failed = self.resync.as_ref().is_some_and(|resync| resync.phase == ResyncPhase::Failed);
         // Once a resync has begun, the fault that caused it no longer counts.
         let awaits_repair = !self.resyncing() && !has_failed;
-        let is_wrong = self.diverged;
-        let is_usable = self.data_error.is_none();
+        let data = self.data();
         let is_alone = self.role == Role::Standalone;
-        let knows_epochs = is_usable && !is_alone && !self.disk_stale;
+        let knows_epochs = self.data_error.is_none() && !is_alone && !self.disk_stale;
 
         [
             ("NoLeader", !self.synced || self.leader_id.is_none() && !is_alone),
-            ("MembersDivergent", awaits_repair && is_wrong),
-            ("DataUnusable", awaits_repair && !is_wrong && self.has_unusable_data()),
-            ("DataInDoubt", awaits_repair && is_usable && self.doubt.is_some()),
+            ("MembersDivergent", awaits_repair && data == MemberData::Diverged),
+            ("DataUnusable", awaits_repair && data == MemberData::Damaged),
+            ("DataInDoubt", awaits_repair && data == MemberData::Suspected),
             ("EpochFileUnhealthy", awaits_repair && knows_epochs && self.epoch_fault().is_some()),
             ("ResyncFailed", has_failed || self.resync_hangs()),
             ("HistoryKept", self.kept_histories().next().is_some()),

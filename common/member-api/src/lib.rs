@@ -10,6 +10,7 @@ mod chroot;
 pub mod elections;
 mod health;
 pub mod insight;
+mod member_data;
 mod reconfig;
 mod reload;
 mod server_status;
@@ -25,7 +26,7 @@ pub use chroot::{
     AclEntry, ApplicationLimits, Chroot, ChrootAnswer, ChrootRequest, ChrootState, Claimant,
     PREVIOUS_PASSWORD_SECONDS, Reclaim,
 };
-pub use health::HistoryPresence;
+pub use member_data::MemberData;
 pub use reconfig::{ListItem, TextOrList, Version};
 pub use reload::ReloadStatus;
 pub use server_status::{

@@ -16,7 +16,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use zk_crd::RESYNC;
-use zk_member_api::{ResyncPhase, Zxid};
+use zk_member_api::{MemberData, ResyncPhase, Zxid};
 
 use super::history::History;
 use super::server_status::ServerStatus;
@@ -60,7 +60,8 @@ impl<'a> Comparison<'a> {
         let mut groups: BTreeMap<_, ByDigest<'_>> = BTreeMap::new();
         for member in &view.members {
             let Some(status) = member.server_status() else { continue };
-            // A tree that is suspected of divergence is no evidence, and the members decide about it among themselves.
+            // A tree that is suspected of divergence is no evidence, and the members decide about it among themselves. That
+            // holds after they have decided against it too, so the flag counts and not `MemberData::Suspected`.
             if status.doubt.is_some() {
                 continue;
             }
@@ -172,14 +173,24 @@ impl Consistency {
         let mut found = Self::default();
         for member in &view.members {
             let Some(status) = member.server_status() else { continue };
-            if status.diverged {
-                found.outvoted.insert(member.id);
-            } else if status.doubt.is_some() {
-                found.in_doubt.insert(member.id);
-            } else if status.digest_mismatches > 0 && !status.no_history && !is_count_outdated(view, status) {
-                // A member with `no_history` is left out, because it has no data left to which its count could apply.
-                found.reporters.insert(member.id);
-            }
+            let has_open_mismatch = status.digest_mismatches > 0 && !is_count_outdated(view, status);
+            let finding = match member.data {
+                MemberData::Diverged => &mut found.outvoted,
+                MemberData::Suspected => &mut found.in_doubt,
+                // No data is left to which a count of mismatches could apply.
+                MemberData::Unknown | MemberData::Blank => continue,
+                MemberData::Loading
+                | MemberData::Empty
+                | MemberData::Intact
+                | MemberData::Unverified
+                | MemberData::Damaged => {
+                    if !has_open_mismatch {
+                        continue;
+                    }
+                    &mut found.reporters
+                }
+            };
+            finding.insert(member.id);
         }
         found
     }

@@ -3,6 +3,7 @@
 
 pub(crate) mod certificates;
 pub(crate) mod consistency;
+pub(crate) mod fence;
 pub(crate) mod history;
 pub(crate) mod loss;
 pub(crate) mod memory_limit;

@@ -4,29 +4,12 @@
 //! member, which then moves its data into a *quarantine* directory and copies the leader's. A *kept history* is retained data
 //! with transactions that the member's leader never had.
 
-use k8s_openapi::jiff::Timestamp;
 use zk_crd::ZkEnsemble;
 
 use crate::membership::{MemberId, Membership};
 
 /// What one member reports about itself.
 pub type ServerStatus = zk_member_api::ServerStatus<MemberId>;
-
-/// Start of the reason of a fence for a resync. The time follows. Operators find the fence by this text, so it must not change.
-pub(crate) const RESYNC_FENCE: &str = "it takes over the leader's data, since ";
-
-/// Since when the member has been fenced for a resync.
-pub(crate) fn fenced_for_resync(status: &ServerStatus) -> Option<Timestamp> {
-    if !status.fenced {
-        return None;
-    }
-    status.fence_reason.as_deref()?.strip_prefix(RESYNC_FENCE)?.parse().ok()
-}
-
-/// Whether a resync of the member is under way: the operator has fenced it for one, or it reports one that has not ended.
-pub(crate) fn in_resync(status: &ServerStatus) -> bool {
-    fenced_for_resync(status).is_some() || status.resyncing()
-}
 
 /// Whether the member is synced with a leader, which it needs in order to serve writes. A read-only member has no leader.
 pub(crate) fn has_leader(status: &ServerStatus) -> bool {

@@ -16,8 +16,9 @@
 use std::collections::BTreeSet;
 
 use zk_crd::ZkEnsemble;
-use zk_member_api::{Role, Zxid};
+use zk_member_api::{LogPosition, MemberData, Role, Zxid};
 
+use super::fence::Fence;
 use super::loss::Loss;
 use super::memory_limit::TooSmall;
 use super::observed::{Node, Observed, ObservedMember, Process};
@@ -89,6 +90,10 @@ pub struct MemberView<'a> {
     pub observed: Option<&'a ObservedMember>,
     /// Its state.
     pub health: MemberHealth,
+    /// What it has on its disk.
+    pub data: MemberData,
+    /// What it is fenced for. None if it is not, or does not answer.
+    pub fence: Option<Fence>,
     /// Transactions that it is behind the leader. None if that is unknown.
     pub lag: Option<i64>,
     /// Whether it exists at another revision than the target.
@@ -188,7 +193,19 @@ impl<'a> EnsembleView<'a> {
         let too_old = pod.and_then(|pod| pod.too_old.as_deref());
         let is_heard = status.is_some() || too_old.is_some() || self.counted(id);
         let loss = Loss::of(id, observed, is_heard);
-        MemberView { id, name: self.names.of(id), voter, observed: pod, health, lag, outdated, loss, too_old }
+        MemberView {
+            id,
+            name: self.names.of(id),
+            voter,
+            observed: pod,
+            health,
+            data: status.map_or(MemberData::Unknown, ServerStatus::data),
+            fence: status.and_then(Fence::of),
+            lag,
+            outdated,
+            loss,
+            too_old,
+        }
     }
 
     /// The server status of the leader, if exactly one member leads and is not `Foreign`.
@@ -445,18 +462,40 @@ impl<'a> MemberView<'a> {
     /// Whether it takes no part on purpose: it is fenced, or replaces its data with the leader's.
     #[must_use]
     pub fn is_fenced_or_resyncing(&self) -> bool {
-        self.server_status().is_some_and(|status| status.fenced || status.resyncing())
+        self.fence.is_some() || self.is_resyncing()
     }
 
-    /// Whether its data cannot be used. Such a member takes no part until it has a copy of the leader's data.
+    /// Whether it is replacing its data with the leader's now.
+    pub(crate) fn is_resyncing(&self) -> bool {
+        self.server_status().is_some_and(ServerStatus::resyncing)
+    }
+
+    /// Whether the operator has fenced it so that it gives up its data.
+    pub(crate) fn is_fenced_for_resync(&self) -> bool {
+        matches!(self.fence, Some(Fence::Resync { .. }))
+    }
+
+    /// Whether its resync is under way, from the fence to the end of the copy.
+    pub(crate) fn in_resync(&self) -> bool {
+        self.is_fenced_for_resync() || self.is_resyncing()
+    }
+
+    /// Whether it can vote with a history of its own.
+    pub(crate) fn can_vote(&self) -> bool {
+        self.data.allows_vote() && self.fence.is_none()
+    }
+
+    /// Its epoch and its last transaction. None if it does not answer, or has no transaction.
+    pub(crate) fn log_end(&self) -> Option<LogPosition> {
+        let status = self.server_status()?;
+        let has_transaction = self.data != MemberData::Blank && status.zxid_logged > Zxid(0);
+        has_transaction.then_some(LogPosition { epoch: status.current_epoch, zxid: status.zxid_logged })
+    }
+
+    /// See [`MemberData::is_unusable`].
     #[must_use]
     pub fn unusable(&self) -> bool {
-        self.server_status().is_some_and(ServerStatus::has_unusable_data)
-    }
-
-    /// Whether it has restored or copied files, and does not vote while other voters are absent.
-    pub(crate) fn waits_with_files(&self) -> bool {
-        self.server_status().is_some_and(ServerStatus::waits_with_files)
+        self.data.is_unusable()
     }
 
     /// The voters for which it says that it waits.
@@ -468,7 +507,10 @@ impl<'a> MemberView<'a> {
     /// Why its data cannot be used. The member's text begins with advice for servers that run without the operator, and the
     /// result omits that advice.
     pub(crate) fn why_unusable(&self) -> Option<&str> {
-        let told = self.server_status().filter(|status| status.has_unusable_data())?.data_error.as_deref()?;
+        if !self.unusable() {
+            return None;
+        }
+        let told = self.server_status()?.data_error.as_deref()?;
         Some(told.split_once("Cause: ").map_or(told, |(_, cause)| cause))
     }
 
@@ -478,7 +520,7 @@ impl<'a> MemberView<'a> {
         let Some(status) = self.server_status() else { return false };
         let Some(resync) = &status.resync else { return false };
         let has_lasted = i64::try_from(resync.decided_ms_ago / 1000).is_ok_and(|lasted| lasted >= seconds);
-        !status.fenced && status.resyncing() && has_lasted
+        self.fence.is_none() && status.resyncing() && has_lasted
     }
 
     /// The id of another server that answers at the member's address.

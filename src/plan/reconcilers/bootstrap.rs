@@ -7,8 +7,7 @@
 //! and only then lets them begin empty. It records that the ensemble has begun when a quorum has a history, or when a user has
 //! chosen the member whose data to keep.
 //!
-//! A member has a *history* if it has transactions or has taken part in an epoch. It reports `HistoryPresence::History`,
-//! `Nothing`, or `Open` while it does not know yet. The first record is `observed.first_members`, and the second
+//! The first record is `observed.first_members`, and the second
 //! `observed.membership`. In a *restore*, the first voter gets the data of a backup or of old volumes. In a *migration*, the
 //! members get theirs from a running ensemble (`migration.rs`).
 
@@ -16,13 +15,12 @@ use std::collections::BTreeSet;
 
 use k8s_openapi::jiff::Timestamp;
 use zk_crd::{ConditionType, ZkEnsemble};
-use zk_member_api::{HistoryPresence, Zxid};
+use zk_member_api::{MemberData, Zxid};
 
 use super::requests::survivor;
 use crate::layout::Layout;
 use crate::membership::{MemberId, Membership};
 use crate::observation::observed::{Observed, Volume};
-use crate::observation::server_status::ServerStatus;
 use crate::observation::view::{EnsembleView, MemberHealth, MemberView};
 use crate::step::Step;
 use crate::template::objects::{DATA_CLAIM, LOG_CLAIM};
@@ -43,20 +41,10 @@ pub(crate) struct Bootstrap<'a> {
     pub(crate) now: Timestamp,
 }
 
-/// Whether the member has a history. None if it does not answer.
-fn past(member: &MemberView<'_>) -> Option<HistoryPresence> {
-    member.server_status().map(ServerStatus::past)
-}
-
-fn has_history(member: &MemberView<'_>) -> bool {
-    past(member) == Some(HistoryPresence::History)
-}
-
 /// Whether the member has more than an epoch, which it may have from an election that failed. Files that the member cannot use
-/// (`unusable`), such as damaged ones, count as data too.
-fn has_data(member: &MemberView<'_>) -> bool {
-    let has_transaction = member.server_status().is_some_and(|status| status.zxid_logged > Zxid(0));
-    member.unusable() || (has_history(member) && has_transaction)
+/// count too.
+fn has_something_to_keep(member: &MemberView<'_>) -> bool {
+    member.unusable() || member.log_end().is_some()
 }
 
 /// Whether the PVC existed before the resource. It is then from an earlier ensemble or from a user, and may have data.
@@ -112,7 +100,7 @@ impl Bootstrap<'_> {
         let unprovisioned = unprovisioned_voters(self.ensemble, self.view, self.observed, self.now);
         let silent = self
             .possible_holders()
-            .find(|member| past(member).is_none() && !unprovisioned.contains(&member.id));
+            .find(|member| member.data == MemberData::Unknown && !unprovisioned.contains(&member.id));
         if let Some(member) = silent {
             return Err(self.waits_for(member));
         }
@@ -122,11 +110,11 @@ impl Bootstrap<'_> {
             return self.initialize(unprovisioned);
         }
 
-        if self.possible_holders().any(|member| past(member) == Some(HistoryPresence::Open)) {
+        if self.possible_holders().any(|member| member.data == MemberData::Loading) {
             return Err("members read their data".to_owned());
         }
         // The members of a migration have the old ensemble's history, or must wait for it.
-        if self.observed.migrates(self.ensemble) || self.view.all().any(has_history) {
+        if self.observed.migrates(self.ensemble) || self.view.all().any(|member| member.data.has_history()) {
             return Err(self.minority());
         }
         Ok(vec![Step::Record {
@@ -198,12 +186,14 @@ impl Bootstrap<'_> {
 
     /// Records that the ensemble has begun, if a quorum has a history or a user chose the member whose data to keep.
     fn record_begun(&self) -> Option<Step> {
-        let holders: Vec<&MemberView<'_>> = self.view.voters().filter(|member| has_history(member)).collect();
+        let holders: Vec<&MemberView<'_>> =
+            self.view.voters().filter(|member| member.data.has_history()).collect();
         // `survivor` is the member that a `recover` request names. After the first record, which found all members empty, an
         // epoch alone is nothing to keep.
         let chosen = survivor(self.ensemble, self.observed, self.now);
         let has_chosen_data = holders.iter().any(|member| {
-            Some(member.id) == chosen && (self.observed.first_members.is_none() || has_data(member))
+            Some(member.id) == chosen
+                && (self.observed.first_members.is_none() || has_something_to_keep(member))
         });
         if holders.len() < self.view.membership.quorum() && !has_chosen_data {
             return None;
@@ -254,7 +244,7 @@ impl Bootstrap<'_> {
     /// without a leader no reconfiguration can change that list.
     fn has_earlier_voters(&self, member: &MemberView<'_>) -> bool {
         // A restart would not change a list that comes from the member's data, from another member, or from a migration.
-        if has_history(member) || self.observed.migrates(self.ensemble) {
+        if member.data.has_history() || self.observed.migrates(self.ensemble) {
             return false;
         }
 
@@ -273,12 +263,12 @@ impl Bootstrap<'_> {
     fn initialize(&self, without: Vec<MemberId>) -> BootstrapStep {
         let (restores, members) = (self.ensemble.spec.restores(), &self.view.membership);
         let holders: Vec<MemberId> =
-            self.view.all().filter(|member| has_data(member)).map(|member| member.id).collect();
-        // A voter that is still `Open` may turn out to have a vote, so it counts as one.
+            self.view.all().filter(|member| has_something_to_keep(member)).map(|member| member.id).collect();
+        // A voter that is still loading may turn out to have a vote, so it counts as one.
         let voting = self
             .view
             .voters()
-            .filter(|member| past(member).is_some_and(|past| past != HistoryPresence::Nothing))
+            .filter(|member| member.data == MemberData::Loading || member.data.has_history())
             .count();
 
         let (beside, count, without, reason) = match holders[..] {
@@ -292,8 +282,7 @@ impl Bootstrap<'_> {
             _ => return Err(self.minority()),
         };
 
-        let empty =
-            self.view.voters().filter(|member| past(member) == Some(HistoryPresence::Nothing)).take(count);
+        let empty = self.view.voters().filter(|member| member.data == MemberData::Blank).take(count);
         let steps: Vec<Step> = empty
             .map(|member| Step::Initialize {
                 member: member.id,
@@ -310,7 +299,8 @@ impl Bootstrap<'_> {
         if self.view.leader().is_some() {
             return "the voters copy the data of their first leader".to_owned();
         }
-        let having: Vec<&MemberView<'_>> = self.view.all().filter(|member| has_history(member)).collect();
+        let having: Vec<&MemberView<'_>> =
+            self.view.all().filter(|member| member.data.has_history()).collect();
         let pods = self.view.names.list(having.iter().map(|member| member.id));
         let recover = having.iter().find(|member| member.voter).map(|member| {
             format!(
@@ -338,7 +328,7 @@ pub(crate) fn nothing_restored(
     let ran = observed.first_members.is_some()
         || ensemble.status.as_ref().is_some_and(|status| status.restore.is_some());
     // Once the ensemble has begun, each member counts, whether it answers or not.
-    let has_old_data = |member: &&MemberView<'_>| observed.membership.is_some() || has_history(member);
+    let has_old_data = |member: &&MemberView<'_>| observed.membership.is_some() || member.data.has_history();
     let holders: Vec<MemberId> = view.all().filter(has_old_data).map(|member| member.id).collect();
     if ran || !ensemble.spec.restores() || holders.is_empty() {
         return None;

@@ -9,11 +9,8 @@ use super::handover::hand_over_first;
 use super::outcome::ReconcileOutcome;
 use super::{gate, requests, resync};
 use crate::membership::MemberId;
-use crate::observation::view::MemberView;
+use crate::observation::fence::Fence;
 use crate::step::Step;
-
-/// The reason of such a fence. Operators find the fence by this text, so it must not change.
-const REQUESTED: &str = "asked for by the annotation zkensemble.dev/fence";
 
 /// Returns at most one step. Fences that are no longer requested go first, and then the requested ones are added.
 pub(crate) fn decide(context: &ReconcileContext<'_>) -> ReconcileOutcome {
@@ -23,7 +20,7 @@ pub(crate) fn decide(context: &ReconcileContext<'_>) -> ReconcileOutcome {
     };
 
     for member in context.view.all() {
-        if is_fenced_on_request(member) && !requested.contains(&member.id) {
+        if member.fence == Some(Fence::Requested) && !requested.contains(&member.id) {
             let reason = "the annotation no longer lists it".to_owned();
             return Step::Unfence { member: member.id, reason }.into();
         }
@@ -32,29 +29,22 @@ pub(crate) fn decide(context: &ReconcileContext<'_>) -> ReconcileOutcome {
     ReconcileOutcome::first_action(requested.into_iter().map(|id| fence(context, id)))
 }
 
-/// False for a fence with another reason. The annotation has not caused that one, so it does not end it.
-fn is_fenced_on_request(member: &MemberView<'_>) -> bool {
-    member
-        .server_status()
-        .is_some_and(|status| status.fenced && status.fence_reason.as_deref() == Some(REQUESTED))
-}
-
 fn fence(context: &ReconcileContext<'_>, id: MemberId) -> ReconcileOutcome {
     const WHAT: &str = "to be fenced";
     // A server can be fenced even if it is not in the ensemble's configuration.
     let Some(member) = context.view.member_or_non_member(id) else {
         return ReconcileOutcome::Blocked(format!("there is no member {id} to be fenced"));
     };
-    let Some(status) = member.server_status() else {
+    if member.server_status().is_none() {
         return context.wait(id, WHAT, "it does not answer");
-    };
-    if status.fenced {
+    }
+    if member.fence.is_some() {
         return ReconcileOutcome::Idle;
     }
 
     // In a *resync*, the member replaces its data with the leader's. A fence would leave it without any. The member may have
     // begun the resync by itself.
-    if resync::runs_on_request(context, id) || status.resyncing() {
+    if resync::runs_on_request(context, id) || member.is_resyncing() {
         return ReconcileOutcome::InProgress(format!(
             "{} must wait {WHAT}: it takes over the leader's data",
             context.pod(id)
@@ -71,5 +61,5 @@ fn fence(context: &ReconcileContext<'_>, id: MemberId) -> ReconcileOutcome {
     if member.leads() {
         return hand_over_first(context, id, WHAT, |_| true);
     }
-    Step::Fence { member: id, reason: REQUESTED.to_owned() }.into()
+    Step::Fence { member: id, reason: Fence::Requested.reason() }.into()
 }

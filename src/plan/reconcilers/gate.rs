@@ -29,7 +29,6 @@ use crate::layout::Names;
 use crate::membership::MemberId;
 use crate::observation::consistency::Consistency;
 use crate::observation::observed::{AdmissionRefusal, Observed};
-use crate::observation::server_status::in_resync;
 use crate::observation::view::{EnsembleView, Leadership, MemberHealth, MemberView};
 
 /// Why a member that joined a moment ago does not count yet.
@@ -397,7 +396,7 @@ pub(crate) fn may_discard_data(context: &ReconcileContext<'_>, id: MemberId) -> 
 /// No other may resync. For a member that takes part, the caller must add a gate for its stop.
 pub(crate) fn may_discard_idle_data(context: &ReconcileContext<'_>, id: MemberId) -> Result<(), GateClosed> {
     for other in &context.view.members {
-        if other.id != id && other.server_status().is_some_and(in_resync) {
+        if other.id != id && other.in_resync() {
             return Err(GateClosed::FencedOrResyncing(other.id));
         }
     }

@@ -9,6 +9,7 @@
 //! election. A voter has *settled* if it has been in sync for `spec.rollout.settleSeconds`.
 
 use zk_crd::{ConditionExt as _, ConditionType, LEAD, RequestKind, RequestState};
+use zk_member_api::MemberData;
 
 use super::context::ReconcileContext;
 use super::gate;
@@ -58,7 +59,7 @@ pub(crate) fn decide(context: &ReconcileContext<'_>) -> ReconcileOutcome {
 fn choose_data(context: &ReconcileContext<'_>, request: &TimedRequest) -> ReconcileOutcome {
     let id = request.member;
     let status = context.view.member(id).and_then(MemberView::server_status);
-    let is_suspected = status.is_some_and(|status| status.doubt.is_some() && !status.trusted);
+    let is_suspected = status.is_some_and(|status| status.data() == MemberData::Suspected && !status.trusted);
     if !is_suspected {
         return context.closed(id, WHAT, &gate::GateClosed::NoLeader);
     }

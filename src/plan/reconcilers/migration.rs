@@ -12,17 +12,18 @@
 //! 3. Unfence the newest member, and only as many others as a quorum needs. So no election can miss it.
 //! 4. When a leader serves, unfence the rest.
 //!
-//! A member with `no_history` has never had data or has lost it, and does not vote. `observed.old` has what the members and
+//! `observed.old` has what the members and
 //! Kubernetes report about the old ensemble. An `Err` is no failure: it tells the user what the migration waits for.
 
 use std::cmp::Reverse;
 
 use k8s_openapi::jiff::Timestamp;
 use zk_crd::{OldEnsembleSpec, ZkEnsemble};
-use zk_member_api::{HistoryPresence, Role, Zxid};
+use zk_member_api::{MemberData, Role, Zxid};
 
 use super::bootstrap::{Bootstrap, BootstrapStep};
 use super::requests::survivor;
+use crate::observation::fence::Fence;
 use crate::observation::observed::Observed;
 use crate::observation::old_reports;
 use crate::observation::server_status::{ServerStatus, has_leader, is_promoted};
@@ -30,9 +31,6 @@ use crate::observation::view::{EnsembleView, MemberHealth, MemberView};
 use crate::step::Step;
 use crate::template::old_servers;
 use crate::template::zoo_cfg::server_lines;
-
-/// Operators find their fence by this text, so it must not change.
-const FENCE: &str = "the members take over from the old ensemble";
 
 struct Migration<'a> {
     ensemble: &'a ZkEnsemble,
@@ -54,6 +52,11 @@ pub(crate) fn decide(
     // This is the order in which an election prefers them.
     members.sort_by_key(|status| Reverse((status.current_epoch, status.zxid_logged, status.my_id)));
     Migration { ensemble, view, observed, members, now }.next(spec)
+}
+
+/// Whether the member is neither fenced nor blank.
+fn is_free_with_data(status: &ServerStatus) -> bool {
+    Fence::of(status).is_none() && status.data() != MemberData::Blank
 }
 
 impl Migration<'_> {
@@ -142,7 +145,7 @@ impl Migration<'_> {
 
         // The member has no leader, but the old ensemble may only be electing one. So a member with data restarts only while all
         // members answer.
-        status.no_history || all.all(|other| other.server_status().is_some())
+        member.data == MemberData::Blank || all.all(|other| other.server_status().is_some())
     }
 
     /// The highest zxid of the members, if they may take over now.
@@ -157,9 +160,12 @@ impl Migration<'_> {
         // The members must be able to follow the old servers, and the resource must list each old voter.
         old_reports::check(&self.observed.old)?;
 
-        if let Some(status) =
-            self.members.iter().find(|status| status.data_error.is_some() || status.digest_mismatches > 0)
-        {
+        let is_corrupt = |status: &ServerStatus| {
+            status.data().is_unusable()
+                || status.data() == MemberData::Unverified
+                || status.digest_mismatches > 0
+        };
+        if let Some(status) = self.members.iter().find(|status| is_corrupt(status)) {
             return Err(format!(
                 "the data of {} is corrupt: while the old ensemble runs, delete the member's PVCs and pod",
                 self.view.names.of(status.my_id)
@@ -176,9 +182,10 @@ impl Migration<'_> {
             return Err(old_reports::advice(self.ensemble, &self.observed.old));
         }
 
-        let all_are_idle = self.members.iter().all(|status| {
-            status.past() == HistoryPresence::History && matches!(status.role, Role::Looking | Role::Fenced)
-        });
+        let all_are_idle = self
+            .members
+            .iter()
+            .all(|status| status.data().has_history() && matches!(status.role, Role::Looking | Role::Fenced));
         if !all_are_idle {
             let members_do = self.view.names.with(leaderless, "does", "do");
             return Err(format!(
@@ -245,12 +252,13 @@ impl Migration<'_> {
     /// Steps 1 and 2, for the members that are not promoted yet. `version` is that of their new configuration.
     fn promote(&self, version: Zxid) -> Vec<Step> {
         let following = self.members.iter().filter(|status| !is_promoted(status));
-        // A member with another's fence gets this one too, because `unfence` finds its members by the text.
+        // A member with another's fence gets this one too, because `unfence` ends no other.
         let free = following
             .clone()
-            .filter(|status| status.role != Role::Fenced || status.fence_reason.as_deref() != Some(FENCE));
-        let fences: Vec<Step> =
-            free.map(|status| Step::Fence { member: status.my_id, reason: FENCE.to_owned() }).collect();
+            .filter(|status| status.role != Role::Fenced || Fence::of(status) != Some(Fence::Migration));
+        let fences: Vec<Step> = free
+            .map(|status| Step::Fence { member: status.my_id, reason: Fence::Migration.reason() })
+            .collect();
         if !fences.is_empty() {
             return fences;
         }
@@ -264,7 +272,7 @@ impl Migration<'_> {
     fn complete(&self) -> BootstrapStep {
         // A member that has just started reports neither its fence nor its history.
         if let Some(status) =
-            self.members.iter().find(|status| status.current_epoch == 0 && !status.no_history)
+            self.members.iter().find(|status| status.current_epoch == 0 && status.data() != MemberData::Blank)
         {
             return Err(format!(
                 "{} has not read its data yet: if it cannot, delete its PVCs and pod",
@@ -274,7 +282,7 @@ impl Migration<'_> {
         // Step 1 has fenced all members with data. One that is neither fenced nor promoted may have taken writes of the old
         // ensemble since.
         if let Some(status) =
-            self.members.iter().find(|status| !is_promoted(status) && !status.fenced && !status.no_history)
+            self.members.iter().find(|status| !is_promoted(status) && is_free_with_data(status))
         {
             return Err(format!(
                 "{} has followed the old ensemble after the promotion: stop the old voters, then delete the member's PVCs and pod",
@@ -302,7 +310,7 @@ impl Migration<'_> {
 
         // Step 3. Only a bare quorum may vote. So if the newest member stays fenced because its step fails, the others cannot
         // elect a leader without it.
-        let voting = self.members.iter().filter(|status| !status.fenced && !status.no_history).count();
+        let voting = self.members.iter().filter(|status| is_free_with_data(status)).count();
         let steps = self
             .unfence(self.view.membership.quorum().saturating_sub(voting), "it belongs to the first quorum");
         if steps.is_empty() { Err("the members elect their first leader".to_owned()) } else { Ok(steps) }
@@ -310,7 +318,7 @@ impl Migration<'_> {
 
     /// Removes the fence of the migration from the `count` newest members that have it.
     fn unfence(&self, count: usize, reason: &str) -> Vec<Step> {
-        let fenced = self.members.iter().filter(|status| status.fence_reason.as_deref() == Some(FENCE));
+        let fenced = self.members.iter().filter(|status| Fence::of(status) == Some(Fence::Migration));
         fenced
             .take(count)
             .map(|status| Step::Unfence { member: status.my_id, reason: reason.to_owned() })

@@ -27,28 +27,22 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use zk_member_api::Zxid;
+use zk_member_api::{LogPosition, MemberData, Zxid};
 
 use super::context::ReconcileContext;
 use super::outcome::ReconcileOutcome;
-use super::resync::{has_data, is_covered};
+use super::resync::is_covered;
 use super::{requests, vote_bound};
 use crate::membership::MemberId;
 use crate::observation::history::NO_LEADER_GRACE_SECONDS;
 use crate::observation::loss::Loss;
 use crate::observation::observed::Process;
-use crate::observation::server_status::{ServerStatus, fenced_for_resync, in_resync};
 use crate::observation::view::{Leadership, MemberHealth, MemberView};
 use crate::step::Step;
 use crate::template::objects::{CONFIG_DIR, CONTAINER};
 
 /// Seconds for which DNS may keep the address of a deleted pod, as on GKE and AKS.
 const DNS_SECONDS: i64 = 30;
-
-/// Epoch and last transaction of a member. None if it has no history, or an empty one.
-fn history(status: &ServerStatus) -> Option<(i64, Zxid)> {
-    (!status.no_history && status.zxid_logged > Zxid(0)).then_some((status.current_epoch, status.zxid_logged))
-}
 
 /// Lets the next member begin without data, if a user asked for a recovery and it is safe.
 pub(crate) fn decide(context: &ReconcileContext<'_>) -> ReconcileOutcome {
@@ -88,27 +82,26 @@ fn recover(context: &ReconcileContext<'_>, survivor: MemberId) -> Result<Reconci
 fn check_survivor(voters: &[&MemberView<'_>], id: MemberId) -> Result<(), String> {
     let survivor = voters.iter().find(|member| member.id == id);
     let survivor = survivor.ok_or_else(|| format!("member {id} is no voter of this ensemble"))?;
-    let status = survivor.server_status().ok_or_else(|| format!("{survivor} does not answer"))?;
-    let log_end = history(status).ok_or_else(|| format!("{survivor} has no data either"))?;
+    survivor.server_status().ok_or_else(|| format!("{survivor} does not answer"))?;
+    let log_end = survivor.log_end().ok_or_else(|| format!("{survivor} has no data either"))?;
 
     if let Some(newer) = voters.iter().find(|member| lasting_history(member) > Some(log_end)) {
         return Err(format!("{newer} has newer data than {survivor}: name that one"));
     }
-    if status.fenced || survivor.unusable() {
+    if survivor.fence.is_some() || survivor.unusable() {
         return Err(format!("{survivor} is fenced"));
     }
     Ok(())
 }
 
-/// The member's [`history`], unless it is about to discard that. Such data does not count, however new it is.
-fn lasting_history(member: &MemberView<'_>) -> Option<(i64, Zxid)> {
-    let status = member.server_status()?;
-    if in_resync(status) { None } else { history(status) }
+/// The member's [`MemberView::log_end`], unless it is about to discard that. Such data does not count, however new it is.
+fn lasting_history(member: &MemberView<'_>) -> Option<LogPosition> {
+    if member.in_resync() { None } else { member.log_end() }
 }
 
 /// Whether the member votes and has at least one transaction.
 fn is_candidate(member: &MemberView<'_>) -> bool {
-    member.server_status().is_some_and(|status| has_data(status) && history(status).is_some())
+    member.can_vote() && member.log_end().is_some()
 }
 
 /// A recovery gives up writes, so it must be clear that no election can succeed without it.
@@ -137,7 +130,7 @@ fn check_majority_is_lost(context: &ReconcileContext<'_>, voters: &[&MemberView<
 }
 
 fn has_certainly_no_data(context: &ReconcileContext<'_>, member: &MemberView<'_>) -> bool {
-    let is_empty = member.server_status().is_some_and(|status| status.no_history && !in_resync(status));
+    let is_empty = member.data == MemberData::Blank && !member.in_resync();
     // A PVC without capacity has never had a volume.
     let has_unbound_pvc = context.observed.volumes.get(&member.id).is_some_and(|volume| volume.capacity == 0);
     member.lacks_volume() || is_empty || has_unbound_pvc
@@ -150,7 +143,8 @@ fn new_volumes(context: &ReconcileContext<'_>, voters: &[&MemberView<'_>]) -> Ve
     let mut steps: Vec<Step> = cut_off.filter_map(|member| new_volume(context, member)).collect();
 
     // Until a leader serves, any other lost volume may still be the better copy. So only as many go as a quorum needs.
-    let available = voters.iter().filter(|member| !member.lacks_volume() && !awaits_resync(member)).count();
+    let available =
+        voters.iter().filter(|member| !member.lacks_volume() && !member.is_fenced_for_resync()).count();
     if steps.is_empty() && available < context.view.membership.quorum() {
         steps.extend(voters.iter().find_map(|member| new_volume(context, member)));
     }
@@ -170,10 +164,10 @@ fn may_reach_old_quorum(context: &ReconcileContext<'_>, voters: &[&MemberView<'_
 /// Whether the voter may have been given a new volume, so that an earlier pod may still run on the old one. A voter that shows
 /// old data, or whose volume fails to mount, still has its volume, so its earlier pod has ended.
 fn has_left_its_volume(member: &MemberView<'_>) -> bool {
-    match member.server_status() {
-        Some(status) => history(status).is_none() && !member.unusable() && !in_resync(status),
-        None => !matches!(member.loss, Some(Loss::Unmounted(_))),
+    if member.data == MemberData::Unknown {
+        return !matches!(member.loss, Some(Loss::Unmounted(_)));
     }
+    member.log_end().is_none() && !member.unusable() && !member.in_resync()
 }
 
 fn earlier_pod_may_run(context: &ReconcileContext<'_>, member: &MemberView<'_>) -> bool {
@@ -197,11 +191,6 @@ fn dns_may_be_stale(context: &ReconcileContext<'_>, member: &MemberView<'_>) -> 
     created_at.is_none_or(|created_at| context.now.duration_since(created_at).as_secs() <= DNS_SECONDS)
 }
 
-/// Whether the member was fenced to give up its data. It gets no vote before there is a leader.
-fn awaits_resync(member: &MemberView<'_>) -> bool {
-    member.server_status().and_then(fenced_for_resync).is_some()
-}
-
 const REASON: &str = "a majority lost its data, and a user chose the member whose data to keep";
 
 fn new_volume(context: &ReconcileContext<'_>, member: &MemberView<'_>) -> Option<Step> {
@@ -217,10 +206,10 @@ fn end_wait(context: &ReconcileContext<'_>, voters: &[&MemberView<'_>], survivor
     // The survivor comes first, or the others could elect a leader without its data.
     let next = voters
         .iter()
-        .filter(|member| member.waits_with_files())
+        .filter(|member| member.data == MemberData::Unverified)
         .min_by_key(|member| member.id != survivor)?;
 
-    let votes = voters.iter().filter(|member| member.server_status().is_some_and(has_data)).count();
+    let votes = voters.iter().filter(|member| member.can_vote()).count();
     if next.id != survivor && votes >= context.view.membership.quorum() {
         return None;
     }
@@ -237,7 +226,7 @@ fn begin_empty(
     survivor: MemberId,
 ) -> Result<ReconcileOutcome, String> {
     let quorum = context.view.membership.quorum();
-    let votes = voters.iter().filter(|member| member.server_status().is_some_and(has_data)).count();
+    let votes = voters.iter().filter(|member| member.can_vote()).count();
     if votes >= quorum {
         return Ok(ReconcileOutcome::InProgress(format!("{} is about to lead", context.pod(survivor))));
     }
@@ -247,10 +236,7 @@ fn begin_empty(
     let empty = begun_empty(context);
     let next = voters
         .iter()
-        .filter(|member| {
-            member.unusable()
-                || member.server_status().is_some_and(|status| status.no_history && !status.fenced)
-        })
+        .filter(|member| member.unusable() || (member.data == MemberData::Blank && member.fence.is_none()))
         .min_by_key(|member| {
             (!empty.contains(&member.id), member.unusable() || member.is_fenced_or_resyncing())
         });
@@ -296,8 +282,16 @@ fn begun_empty(context: &ReconcileContext<'_>) -> BTreeSet<MemberId> {
     let mut ids: BTreeSet<MemberId> = recorded.copied().map(MemberId).collect();
 
     for member in context.view.voters() {
-        let Some(status) = member.server_status() else { continue };
-        if !member.unusable() && !status.no_history && history(status).is_none() {
+        let may_vote_empty = match member.data {
+            MemberData::Loading | MemberData::Empty => true,
+            MemberData::Suspected | MemberData::Unverified => member.log_end().is_none(),
+            MemberData::Unknown
+            | MemberData::Blank
+            | MemberData::Intact
+            | MemberData::Damaged
+            | MemberData::Diverged => false,
+        };
+        if may_vote_empty {
             ids.insert(member.id);
         }
     }
@@ -349,8 +343,7 @@ pub(crate) fn lost_majority(context: &ReconcileContext<'_>) -> Option<Vec<Member
 
 /// A voter without data can still vote if another voter has all that it acknowledged.
 fn has_lost_its_vote(context: &ReconcileContext<'_>, member: &MemberView<'_>) -> bool {
-    let is_empty = member.server_status().is_some_and(|status| status.no_history);
-    let lacks_data = is_empty || member.unusable() || awaits_resync(member);
+    let lacks_data = member.data == MemberData::Blank || member.unusable() || member.is_fenced_for_resync();
     member.lacks_volume() || (lacks_data && !is_covered(context, member))
 }
 
@@ -370,7 +363,8 @@ pub(crate) struct VoteWait<'a> {
 impl<'a> VoteWait<'a> {
     pub(crate) fn find(context: &ReconcileContext<'a>) -> Option<Self> {
         let view = context.view;
-        let has_some_data = view.voters().any(|member| is_candidate(member) || member.waits_with_files());
+        let has_some_data =
+            view.voters().any(|member| is_candidate(member) || member.data == MemberData::Unverified);
         if context.observed.membership.is_none() || !has_some_data {
             return None;
         }
@@ -380,14 +374,14 @@ impl<'a> VoteWait<'a> {
         let mut votes = 0;
         let mut waiting = Vec::new();
         for member in view.voters() {
-            let Some(status) = member.server_status() else {
+            if member.data == MemberData::Unknown {
                 absent.push(member.id);
                 continue;
-            };
+            }
 
-            let is_empty = status.no_history && !status.fenced && !member.unusable();
-            let withholds_vote = is_empty || member.waits_with_files();
-            if has_data(status) || (withholds_vote && is_covered(context, member)) {
+            let is_empty = member.data == MemberData::Blank && member.fence.is_none();
+            let withholds_vote = is_empty || member.data == MemberData::Unverified;
+            if member.can_vote() || (withholds_vote && is_covered(context, member)) {
                 votes += 1;
             } else if withholds_vote {
                 waiting.push(member);

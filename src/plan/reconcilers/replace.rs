@@ -13,7 +13,7 @@
 //! after a majority has lost its own (`recovery.rs`).
 
 use zk_crd::{REPLACE, RequestKind, RequestState};
-use zk_member_api::HistoryPresence;
+use zk_member_api::MemberData;
 
 use super::context::ReconcileContext;
 use super::outcome::ReconcileOutcome;
@@ -115,11 +115,14 @@ fn refusal(context: &ReconcileContext<'_>, request: &requests::TimedRequest) -> 
         return Some(format!("there is no member {id}"));
     };
 
-    // `Open` means that the member has yet to read its disk, and `unusable` that it has found damaged or wrong data there.
-    // `counted` means that the leader counts it as synced, even if it does not answer the operator.
-    let has_read_its_data =
-        member.server_status().is_some_and(|status| status.past() != HistoryPresence::Open)
-            && !member.unusable();
+    let has_read_its_data = match member.data {
+        MemberData::Blank
+        | MemberData::Empty
+        | MemberData::Intact
+        | MemberData::Suspected
+        | MemberData::Unverified => true,
+        MemberData::Unknown | MemberData::Loading | MemberData::Damaged | MemberData::Diverged => false,
+    };
     let takes_part =
         member.observed.is_some_and(|pod| pod.process == Process::Running) && context.view.counted(id);
     if has_read_its_data || takes_part {

@@ -36,7 +36,7 @@ use std::time::Duration;
 
 use k8s_openapi::jiff::Timestamp;
 use zk_crd::{RequestKind, RequestState, ResyncPolicy};
-use zk_member_api::{LogPosition, ResyncPhase, ResyncReport};
+use zk_member_api::{LogPosition, MemberData, ResyncPhase, ResyncReport};
 
 use super::context::ReconcileContext;
 use super::gate::{self, GateClosed};
@@ -46,10 +46,9 @@ use super::reconfigure::set_role;
 use super::requests::{self, TimedRequest};
 use super::vote_bound;
 use crate::membership::MemberId;
+use crate::observation::fence::Fence;
 use crate::observation::history::MemberFault;
-use crate::observation::server_status::{
-    RESYNC_FENCE, ServerStatus, fenced_for_resync, has_faulty_files, in_resync,
-};
+use crate::observation::server_status::{ServerStatus, has_faulty_files};
 use crate::observation::view::{Leadership, MemberHealth, MemberView};
 use crate::step::Step;
 
@@ -163,7 +162,7 @@ fn begin(context: &ReconcileContext<'_>, id: MemberId) -> ReconcileOutcome {
         let is_voter = false;
         return set_role(context, leader, id, is_voter, reason).into();
     }
-    Step::Fence { member: id, reason: format!("{RESYNC_FENCE}{}", context.now) }.into()
+    Step::Fence { member: id, reason: Fence::Resync { since: context.now }.reason() }.into()
 }
 
 /// Whether the member becomes an observer for its resync. It does if the other voters can then still lose one more.
@@ -194,7 +193,7 @@ fn begin_while_fenced(context: &ReconcileContext<'_>, member: &MemberView<'_>) -
 /// Whether a member that a user has fenced may resync. If the user had to end the fence first, the member would serve the data
 /// that it was fenced for.
 pub(crate) fn fenced_gate(context: &ReconcileContext<'_>, member: &MemberView<'_>) -> Result<(), GateClosed> {
-    let is_fenced_by_user = member.server_status().is_some_and(|status| status.fenced && !in_resync(status));
+    let is_fenced_by_user = member.fence.is_some() && !member.in_resync();
     // An orphan may not be able to copy the data with its present template.
     if !is_fenced_by_user || context.view.is_orphan(member) {
         return Err(GateClosed::FencedOrResyncing(member.id));
@@ -227,7 +226,7 @@ enum ResyncState {
 impl ResyncState {
     fn of(context: &ReconcileContext<'_>, member: &MemberView<'_>, status: &ServerStatus) -> Self {
         // A resync that began before the fence was set belongs to an earlier fence.
-        if let Some(fenced_at) = fenced_for_resync(status) {
+        if let Some(Fence::Resync { since: fenced_at }) = member.fence {
             let has_begun =
                 status.resync.as_ref().is_some_and(|resync| began_at(context, resync) >= fenced_at);
             if !has_begun {
@@ -358,9 +357,10 @@ pub(crate) fn keeps_its_vote(context: &ReconcileContext<'_>, member: &MemberView
     }
 
     // The votes that exist without this resync: voters with data, and those that resync already and vote by their `promised`.
-    let votes = voter_statuses(context)
-        .filter(|status| has_data(status) || (status.promised.is_some() && in_resync(status)))
-        .count();
+    let votes_by_promise = |voter: &MemberView<'_>| {
+        voter.in_resync() && voter.server_status().is_some_and(|status| status.promised.is_some())
+    };
+    let votes = context.view.voters().filter(|voter| voter.can_vote() || votes_by_promise(voter)).count();
     votes < context.view.membership.quorum() && is_covered(context, member)
 }
 
@@ -373,7 +373,8 @@ pub(crate) fn is_covered(context: &ReconcileContext<'_>, member: &MemberView<'_>
         .or_else(|| log_end_if_fenced(member));
     let Some(acknowledged) = acknowledged else { return false };
 
-    voter_statuses(context).filter(|other| has_data(other)).any(|other| {
+    let voters = context.view.voters().filter(|other| other.can_vote());
+    voters.filter_map(MemberView::server_status).any(|other| {
         // The same zxid ends the same history, whatever the epochs are.
         other.zxid_logged == acknowledged.zxid
             || (other.current_epoch, other.zxid_logged) >= (acknowledged.epoch, acknowledged.zxid)
@@ -383,20 +384,10 @@ pub(crate) fn is_covered(context: &ReconcileContext<'_>, member: &MemberView<'_>
 /// The end of the log of an intact member that is fenced for its resync. The member remembers it in that resync.
 fn log_end_if_fenced(member: &MemberView<'_>) -> Option<LogPosition> {
     let status = member.server_status()?;
-    let is_intact = !status.no_history && status.data_error.is_none();
-    if fenced_for_resync(status).is_none() || !is_intact {
+    if !member.is_fenced_for_resync() || !member.data.allows_vote() {
         return None;
     }
     Some(LogPosition { epoch: status.current_epoch, zxid: status.zxid_logged })
-}
-
-/// Whether a member can vote with a history of its own: it has one, can use it, and is not fenced.
-pub(crate) fn has_data(status: &ServerStatus) -> bool {
-    !status.no_history && !status.fenced && status.data_error.is_none()
-}
-
-fn voter_statuses<'a>(context: &ReconcileContext<'a>) -> impl Iterator<Item = &'a ServerStatus> {
-    context.view.voters().filter_map(MemberView::server_status)
 }
 
 // A user's request.
@@ -436,7 +427,7 @@ pub(crate) fn progress(
         return has_begun.then(|| (RequestState::UnderWay, format!("{} does not answer", context.pod(id))));
     };
 
-    if in_resync(status) {
+    if member.in_resync() {
         let message = format!("{} is fenced, or copies the leader's data", context.pod(id));
         return Some((RequestState::UnderWay, message));
     }
@@ -474,7 +465,7 @@ fn has_begun(context: &ReconcileContext<'_>, request: &TimedRequest) -> bool {
 /// A resync removes a fence and data that cannot be used. If the member still has either, it has not taken the step.
 fn is_untouched(member: &MemberView<'_>) -> bool {
     let Some(status) = member.server_status() else { return false };
-    (status.fenced || member.unusable()) && !in_resync(status) && failure(member, status).is_none()
+    (member.fence.is_some() || member.unusable()) && !member.in_resync() && failure(member, status).is_none()
 }
 
 fn has_ended(context: &ReconcileContext<'_>, request: &TimedRequest) -> bool {
@@ -486,10 +477,9 @@ fn has_ended(context: &ReconcileContext<'_>, request: &TimedRequest) -> bool {
 /// Whether the member is about to replace its data. It should not get a vote before that.
 pub(crate) fn suspect(context: &ReconcileContext<'_>, member: &MemberView<'_>) -> bool {
     let is_divergent = context.found.divergent.contains(&member.id);
-    // With `no_history`, the member has not even an empty history, and so cannot vote.
-    let lacks_good_data = member
-        .server_status()
-        .is_some_and(|status| in_resync(status) || status.no_history || has_faulty_files(status));
+    let lacks_good_data = member.in_resync()
+        || member.data == MemberData::Blank
+        || member.server_status().is_some_and(has_faulty_files);
     // The request for a new server takes effect when it is a member.
     let is_requested = context.view.member(member.id).is_some() && requested(context) == Some(member.id);
     is_divergent || lacks_good_data || is_requested
@@ -498,7 +488,7 @@ pub(crate) fn suspect(context: &ReconcileContext<'_>, member: &MemberView<'_>) -
 /// Tells a new server to discard data that it cannot use. It is not a member yet, so the ensemble does not need it.
 pub(crate) fn newcomer(non_member: &MemberView<'_>) -> Option<Step> {
     let why = non_member.why_unusable()?;
-    if non_member.server_status().is_some_and(in_resync) {
+    if non_member.in_resync() {
         return None;
     }
 

@@ -13,7 +13,7 @@
 //! the leader's, has never had any, so it has acknowledged nothing itself. An earlier process in the same pod may have.
 
 use zk_crd::VoteBound;
-use zk_member_api::LogPosition;
+use zk_member_api::{LogPosition, MemberData};
 
 use super::context::ReconcileContext;
 use super::outcome::ReconcileOutcome;
@@ -39,8 +39,8 @@ pub(crate) fn decide(context: &ReconcileContext<'_>) -> ReconcileOutcome {
 /// The recorded bound of an empty voter, unless the member already has one that is as low (`promised` in its status).
 pub(crate) fn unsent(context: &ReconcileContext<'_>, member: &MemberView<'_>) -> Option<LogPosition> {
     let status = member.server_status()?;
-    // A `fenced` member was told to take no part, so it would not vote with a bound either.
-    if !has_new_volume(status) || status.fenced {
+    // A fenced member would not vote with a bound either.
+    if !has_new_volume(status) || member.fence.is_some() {
         return None;
     }
 
@@ -72,9 +72,9 @@ pub(super) fn has_outlived_earlier_pods(context: &ReconcileContext<'_>, member: 
     recorded(context, member).is_some()
 }
 
-/// Whether the process has never had data. With a `data_error`, it has files that it cannot use.
+/// Whether the process has never had data.
 fn has_new_volume(status: &ServerStatus) -> bool {
-    status.no_history && status.resync.is_none() && status.data_error.is_none()
+    status.data() == MemberData::Blank && status.resync.is_none()
 }
 
 /// The bound in the last status, if it is for the present process of the member.

@@ -17,7 +17,6 @@ use super::member_problems::migrated_volumes;
 use super::{availability, memory, settings, spread};
 use crate::observation::consistency::Consistency;
 use crate::observation::history::MemberFault;
-use crate::observation::server_status::in_resync;
 use crate::observation::view::EnsembleView;
 use crate::reconcilers::context::ReconcileContext;
 use crate::reconcilers::outcome::SubReconciler;
@@ -66,7 +65,7 @@ fn consistency(context: &ReconcileContext<'_>, decision: &Decision) -> Option<Fa
     }
 
     // A member whose resync is under way counts as different until it has the leader's data.
-    let member = view.all().find(|member| member.server_status().is_some_and(in_resync))?;
+    let member = view.all().find(|member| member.in_resync())?;
     Some(Fault::new(Reason::Resyncing, format!("{member} takes over the leader's data")))
 }
 

@@ -350,7 +350,7 @@ fn stays_away(context: &ReconcileContext<'_>) -> bool {
     let cannot_return = context.view.members.iter().any(|member| {
         member.health == MemberHealth::Lost
             || matches!(member.loss, Some(Loss::Unmounted(_)))
-            || member.server_status().is_some_and(|server| server.fenced)
+            || member.fence.is_some()
     });
 
     let mut old_problems = context.ensemble.status.iter().flat_map(|status| &status.problems);

@@ -7,6 +7,7 @@
 //! [`Reason`].
 
 use zk_crd::{Reason, ResyncPolicy};
+use zk_member_api::MemberData;
 
 use super::finding::Finding;
 use super::kinds::MOMENT;
@@ -15,7 +16,7 @@ use crate::membership::MemberId;
 use crate::observation::loss::Loss;
 use crate::observation::memory_limit::below_any_process;
 use crate::observation::observed::Process;
-use crate::observation::server_status::{ServerStatus, in_resync};
+use crate::observation::server_status::ServerStatus;
 use crate::observation::view::{EnsembleView, MemberHealth, MemberView};
 use crate::reconcilers::context::ReconcileContext;
 use crate::reconcilers::gate::{self, GateClosed};
@@ -127,46 +128,66 @@ fn bad_state(context: &ReconcileContext<'_>, member: &MemberView<'_>) -> Option<
     Some(BadState::new(Reason::MemberDown, predicate))
 }
 
-/// What is wrong with a member that answers.
+/// What is wrong with a member that answers. A cause comes before what follows from it: a member is also fenced for its resync, or
+/// for its wrong data. The row in `status.members` says what the member does, so there the fence comes first.
 fn reported_state(
     context: &ReconcileContext<'_>,
     member: &MemberView<'_>,
     server: &ServerStatus,
 ) -> Option<BadState> {
     // Such files are not damaged, so the member only counts as away.
-    if member.waits_with_files() {
+    if member.data == MemberData::Unverified {
         let awaited = context.pods(member.awaited_voters());
         let predicate = format!("waits for {awaited}, because its files may be an older copy");
         return Some(BadState::new(Reason::VotersNotSynced, predicate));
     }
+    if member.in_resync() {
+        return Some(BadState::new(Reason::Resyncing, "replaces its data with the leader's"));
+    }
+    if context.found.wrong().contains(&member.id) {
+        return Some(BadState::new(Reason::MembersDivergent, "has wrong data"));
+    }
 
-    let has_joined = member.health == MemberHealth::Joined;
-    // The first state that fits counts, so a cause comes before what follows from it: a member is also fenced for its resync.
-    // `found.wrong()` are the members whose data a comparison has shown to be wrong. An `unusable` member has refused its own
-    // files. One in `doubt` is only suspected of wrong data. `unready` says why Kubernetes sends a member no clients.
-    let (reason, predicate) = if in_resync(server) {
-        (Reason::Resyncing, "replaces its data with the leader's")
-    } else if context.found.wrong().contains(&member.id) {
-        (Reason::MembersDivergent, "has wrong data")
-    } else if member.unusable() {
-        (Reason::DataUnusable, "cannot use its data")
-    } else if server.fenced {
-        (Reason::VotersNotSynced, "is fenced")
-    } else if server.doubt.is_some() {
-        (Reason::DataInDoubt, "takes no clients until other members confirm their data")
-    } else if server.no_history {
-        (Reason::VotersNotSynced, "has no data")
-    } else if has_joined && member.unready().is_some() {
-        (Reason::MemberNotReady, "is in sync, and not ready for clients yet")
-    } else if has_joined || context.view.leader().is_none() {
-        // Without a leader, no member can be in sync. That is one problem of the ensemble.
-        return None;
-    } else if server.disk_slow {
-        (Reason::VotersNotSynced, "has a disk that is far behind those of the others")
-    } else {
-        (Reason::VotersNotSynced, "is not in sync with the leader")
+    let (reason, predicate) = match (member.data, member.fence) {
+        (MemberData::Damaged | MemberData::Diverged, _) => (Reason::DataUnusable, "cannot use its data"),
+        (_, Some(_)) => (Reason::VotersNotSynced, "is fenced"),
+        (MemberData::Suspected, None) => {
+            (Reason::DataInDoubt, "takes no clients until other members confirm their data")
+        }
+        (MemberData::Blank, None) => (Reason::VotersNotSynced, "has no data"),
+        (
+            MemberData::Unknown
+            | MemberData::Loading
+            | MemberData::Empty
+            | MemberData::Intact
+            | MemberData::Unverified,
+            None,
+        ) => {
+            return out_of_sync(context, member, server);
+        }
     };
     Some(BadState::new(reason, predicate))
+}
+
+/// What is wrong with a member whose data gives no reason to stay away.
+fn out_of_sync(
+    context: &ReconcileContext<'_>,
+    member: &MemberView<'_>,
+    server: &ServerStatus,
+) -> Option<BadState> {
+    if member.health == MemberHealth::Joined {
+        member.unready()?;
+        return Some(BadState::new(Reason::MemberNotReady, "is in sync, and not ready for clients yet"));
+    }
+
+    // Without a leader, no member can be in sync. That is one problem of the ensemble.
+    context.view.leader()?;
+    let predicate = if server.disk_slow {
+        "has a disk that is far behind those of the others"
+    } else {
+        "is not in sync with the leader"
+    };
+    Some(BadState::new(Reason::VotersNotSynced, predicate))
 }
 
 /// The detail of the problem with `reason`. It may be empty.
@@ -256,7 +277,7 @@ fn repair_outlook(context: &ReconcileContext<'_>, member: &MemberView<'_>) -> St
         return "Its repair waits while the ensemble is paused.".to_owned();
     }
 
-    let is_fenced = member.server_status().is_some_and(|server| server.fenced);
+    let is_fenced = member.fence.is_some();
     // `keeps_its_vote`: there is no leader, and in its resync the member can vote for another one that has all it acknowledged.
     // The resync then brings a leader about, so it must not wait for one at the gate. A fenced member takes no part already, so
     // its gate lets other members be down. For a member that takes part, all others must have joined.

@@ -6,12 +6,14 @@
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use zk_crd::{MemberState, MemberStatus, Word, ZkEnsembleStatus};
+use zk_member_api::MemberData;
 
 use super::repairs;
 use super::wording::percent;
+use crate::observation::fence::Fence;
 use crate::observation::loss::Loss;
 use crate::observation::observed::Process;
-use crate::observation::server_status::{ServerStatus, in_resync};
+use crate::observation::server_status::ServerStatus;
 use crate::observation::view::{MemberHealth, MemberView};
 use crate::reconcilers::context::ReconcileContext;
 use crate::reconcilers::storage;
@@ -64,7 +66,7 @@ pub(super) fn row(
     if server.zxid_logged.0 >= 0 {
         row.zxid = Some(server.zxid_logged.to_string());
     }
-    if server.fenced {
+    if member.fence.is_some() {
         row.fenced = Some(server.fence_reason.clone().unwrap_or_default());
     }
     row
@@ -121,34 +123,34 @@ fn unusual_state(
     member: &MemberView<'_>,
     server: &ServerStatus,
 ) -> Option<String> {
-    // The operator fences a member before its resync. `in_resync` is true from that fence on, and `resyncing()` only while the
-    // member replaces its data.
-    if in_resync(server) && server.fenced && !server.resyncing() {
-        Some("fenced, waits for its resync".to_owned())
-    } else if in_resync(server) {
-        Some("taking over the leader's data".to_owned())
-    } else if server.fenced {
-        Some("fenced".to_owned())
-    } else if member.waits_with_files() {
-        Some(format!("waits for {}", context.pods(member.awaited_voters())))
-    } else if !server.diverged
-        && let Some(why) = member.why_unusable()
-    {
-        // A member that has `diverged` also reports its data as unusable. It skips this branch, because the next is more exact.
-        Some(format!("data cannot be used: {why}"))
-    } else if context.found.wrong().contains(&member.id) {
-        // `found` is the operator's comparison of the members' digests. `wrong` has those that differ from the majority, and
-        // those that report `diverged`.
-        Some(MemberState::Divergent.to_string())
-    } else if server.doubt.is_some() {
-        // The member suspects its own data, and takes no clients until it has compared it with that of other members.
-        Some(MemberState::InDoubt.to_string())
-    } else if context.found.reporters.contains(&member.id) {
-        // A leader sent it other digests than its own, and it has not agreed with a majority since.
-        Some("saw a digest mismatch".to_owned())
-    } else if server.no_history {
-        Some("without data".to_owned())
-    } else {
-        server.epoch_fault().map(|fault| format!("epoch files: {fault}"))
+    if member.is_resyncing() {
+        return Some("taking over the leader's data".to_owned());
+    }
+    match member.fence {
+        Some(Fence::Resync { .. }) => return Some("fenced, waits for its resync".to_owned()),
+        Some(Fence::Requested | Fence::Migration | Fence::Foreign) => return Some("fenced".to_owned()),
+        None => {}
+    }
+
+    let is_divergent = context.found.divergent.contains(&member.id);
+    match member.data {
+        MemberData::Unverified => Some(format!("waits for {}", context.pods(member.awaited_voters()))),
+        MemberData::Damaged => Some(format!("data cannot be used: {}", member.why_unusable()?)),
+        MemberData::Diverged => Some(MemberState::Divergent.to_string()),
+        MemberData::Suspected => Some(MemberState::InDoubt.to_string()),
+        MemberData::Blank if !is_divergent => Some("without data".to_owned()),
+        MemberData::Unknown
+        | MemberData::Loading
+        | MemberData::Blank
+        | MemberData::Empty
+        | MemberData::Intact => {
+            if is_divergent {
+                Some(MemberState::Divergent.to_string())
+            } else if context.found.reporters.contains(&member.id) {
+                Some("saw a digest mismatch".to_owned())
+            } else {
+                server.epoch_fault().map(|fault| format!("epoch files: {fault}"))
+            }
+        }
     }
 }

@@ -27,7 +27,7 @@ use crate::observation::history::Disk;
 use crate::observation::loss::{Loss, out_of_service_command};
 use crate::observation::memory_limit::MemoryRemedy;
 use crate::observation::observed::Process;
-use crate::observation::server_status::{discard_command, has_faulty_files, in_resync};
+use crate::observation::server_status::{discard_command, has_faulty_files};
 use crate::observation::view::{Leadership, MemberHealth, MemberView};
 use crate::reconcilers::context::ReconcileContext;
 use crate::reconcilers::recovery::VoteWait;
@@ -144,9 +144,7 @@ impl Advisor<'_> {
         let candidates: Vec<&MemberView<'_>> = view
             .all()
             .filter(|member| !fenced_by_user.contains(&member.id))
-            .filter(|member| {
-                member.server_status().is_some_and(|server| !in_resync(server) && !server.fenced)
-            })
+            .filter(|member| member.server_status().is_some() && !member.is_fenced_or_resyncing())
             .collect();
 
         // Members that cannot use their data come first, because the other resyncs wait until they take part.

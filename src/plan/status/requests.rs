@@ -13,7 +13,6 @@ use zk_crd::{
 };
 
 use crate::membership::MemberId;
-use crate::observation::view::MemberView;
 use crate::reconcilers::context::ReconcileContext;
 use crate::reconcilers::outcome::SubReconciler;
 use crate::reconcilers::priority::Decision;
@@ -202,6 +201,5 @@ fn of_agent(context: &ReconcileContext<'_>, key: &str, done: Option<&str>) -> Op
 }
 
 fn is_fenced(context: &ReconcileContext<'_>, id: MemberId) -> bool {
-    let member = context.view.all().find(|member| member.id == id);
-    member.and_then(MemberView::server_status).is_some_and(|server| server.fenced)
+    context.view.member_or_non_member(id).is_some_and(|member| member.fence.is_some())
 }

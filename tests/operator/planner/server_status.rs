@@ -2,8 +2,8 @@
 
 use zk_crd::{ZkEnsemble, strict};
 use zk_plan::{
-    DiskState, HistoryPresence, Layout, MemberId, Membership, Objects, ResyncPhase, Revision, Role,
-    SelfCheck, ServerStatus, Zxid,
+    DiskState, Layout, MemberData, MemberId, Membership, Objects, ResyncPhase, Revision, Role, SelfCheck,
+    ServerStatus, Zxid,
 };
 
 const ANSWER: &str = r#"{"command":"member","error":null,"version":"0.4.0","boot_id":"a1","my_id":1,"role":"leader",
@@ -178,12 +178,30 @@ async fn a_member_that_accepts_and_says_nothing_costs_a_bounded_time() {
 #[test]
 fn a_member_that_has_just_started_has_neither_a_history_nor_none() {
     let mut server_status = ServerStatus::default();
-    assert_eq!(server_status.past(), HistoryPresence::Open);
+    assert_eq!(server_status.data(), MemberData::Loading);
     server_status.no_history = true;
-    assert_eq!(server_status.past(), HistoryPresence::Nothing);
+    assert_eq!(server_status.data(), MemberData::Blank);
     let voted =
         ServerStatus { accepted_epoch_disk: Some(1), current_epoch_disk: Some(0), ..ServerStatus::default() };
-    assert_eq!(voted.past(), HistoryPresence::History);
+    assert_eq!(voted.data(), MemberData::Empty);
     let logged = ServerStatus { zxid_logged: Zxid(1), ..ServerStatus::default() };
-    assert_eq!(logged.past(), HistoryPresence::History, "a standalone server's data has no epoch files");
+    assert_eq!(logged.data(), MemberData::Intact, "a standalone server's data has no epoch files");
+}
+
+#[test]
+fn of_overlapping_flags_the_one_wins_that_keeps_the_member_out() {
+    type Flag = fn(&mut ServerStatus);
+    let each_over_the_earlier_ones: [(Flag, MemberData); 6] = [
+        (|status| status.zxid_logged = Zxid(1), MemberData::Intact),
+        (|status| status.doubt = Some(String::new()), MemberData::Suspected),
+        (|status| status.no_history = true, MemberData::Blank),
+        (|status| status.data_error = Some(String::new()), MemberData::Damaged),
+        (|status| status.awaited_voters = vec![2], MemberData::Unverified),
+        (|status| status.diverged = true, MemberData::Diverged),
+    ];
+    let mut status = ServerStatus::default();
+    for (set, expected) in each_over_the_earlier_ones {
+        set(&mut status);
+        assert_eq!(status.data(), expected);
+    }
 }
