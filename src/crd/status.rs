@@ -1,6 +1,6 @@
 //! `ZkEnsemble.status`: what the operator found. Every reconcile computes it again from the observed state.
 //!
-//! The operator bases its decisions only on *hints*: the fields whose description says "Internal to the operator".
+//! Some fields also store what the planner remembers. `PlannerMemory` in `zk-plan` says which.
 //! No state outlasts its cause.
 
 use std::collections::BTreeMap;
@@ -530,22 +530,6 @@ impl ZkEnsembleStatus {
         self.observed_generation == Some(UNSEEN)
     }
 
-    /// Sets `Stalled` from the other conditions.
-    pub fn set_stalled(&mut self, before: Option<&Self>, now: Time) {
-        let causes = [
-            (ConditionType::Progressing, Reason::NameTaken),
-            (ConditionType::PodsAdmitted, Reason::PodRefused),
-            (ConditionType::Progressing, Reason::RolloutStalled),
-            (ConditionType::ScaleAllowed, Reason::InvalidSize),
-        ];
-        let cause = causes.into_iter().find_map(|(kind, reason)| {
-            Some((reason, self.condition(kind).filter(|found| found.because(reason))?.message.clone()))
-        });
-        let holds = Some(cause.is_some());
-        let (reason, message) = cause.unwrap_or((Reason::AsExpected, String::new()));
-        self.set(ConditionType::Stalled, (holds, reason, &message), before, now);
-    }
-
     /// The condition of this type, if it was computed.
     #[must_use]
     pub fn condition(&self, wanted: ConditionType) -> Option<&Condition> {
@@ -556,27 +540,6 @@ impl ZkEnsembleStatus {
     #[must_use]
     pub fn has_reason(&self, wanted: ConditionType, reason: Reason) -> bool {
         self.condition(wanted).is_some_and(|condition| condition.because(reason))
-    }
-
-    /// Adds `why` to the message of a condition.
-    pub fn explain(&mut self, wanted: ConditionType, why: &str) {
-        if let Some(condition) = self.conditions.iter_mut().find(|condition| condition.is(wanted)) {
-            condition.message = format!("{}; {why}", condition.message);
-        }
-    }
-
-    /// Sets a condition to false. `before` is the last status, which shows since when the condition has been false.
-    pub fn deny(
-        &mut self,
-        wanted: ConditionType,
-        reason: Reason,
-        message: &str,
-        before: Option<&Self>,
-        now: Time,
-    ) {
-        if self.condition(wanted).is_some() {
-            self.set(wanted, (Some(false), reason, message), before, now);
-        }
     }
 
     /// Sets or adds a condition. `None` is Unknown.

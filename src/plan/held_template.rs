@@ -10,8 +10,8 @@
 use super::Plan;
 use super::step::Step;
 use crate::observation::observed::{Observed, Process};
+use crate::revision::Revision;
 use crate::template::objects::{AwakeMembers, Component, PendingRestarts};
-use crate::template::revision::Revision;
 
 /// What the StatefulSet should hold.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -31,10 +31,11 @@ mod layout;
 mod membership;
 mod observation;
 pub mod placement;
+mod planner_memory;
 mod reconcilers;
+mod revision;
 pub mod status;
 mod step;
-pub mod stored_status;
 pub mod template;
 pub mod volumes;
 
@@ -67,17 +68,19 @@ pub use crate::observation::server_status::ServerStatus;
 pub use crate::observation::too_old::TooOld;
 pub use crate::observation::upgrade::{Upgrade, upgrade, was_upgrading};
 pub use crate::observation::view::{EnsembleView, Leadership, MemberHealth, MemberView};
+pub use crate::planner_memory::{Ensemble, LastCopy, MemberMemory, PlannerMemory, Reported, RolloutMemory};
 use crate::reconcilers::context::ReconcileContext;
 pub use crate::reconcilers::gate::GateClosed;
 use crate::reconcilers::priority::Decision;
 pub use crate::reconcilers::rollout_state::Rollout;
 use crate::reconcilers::{hibernation, nodes, priority, reload, resync, rollout, scaling, storage};
+pub use crate::revision::Revision;
+use crate::status::{AdapterFindings, StatusDraft};
 pub use crate::template::certificates::{issuers, member_service};
 pub use crate::template::objects::{AwakeMembers, PendingRestarts};
 pub use crate::template::old_servers::old_pods;
 pub use crate::template::release::Release;
 pub use crate::template::reloaded::Reloaded;
-pub use crate::template::revision::Revision;
 pub use crate::template::secrets::{AUTHORITY, CERTIFICATE, secrets_of, session_secret_name};
 pub use crate::template::server_image::ServerImage;
 pub use crate::template::transition::{TransitionLevel, TransitionStage};
@@ -105,10 +108,21 @@ pub struct Plan {
     pub reconciler: Option<SubReconciler>,
     /// The steps to take now, in order. Usually there is one. Empty if there is nothing to do, or if the planner waits.
     pub steps: Vec<Step>,
-    /// The status to publish.
-    pub status: ZkEnsembleStatus,
+    /// The memory for the next reconcile. The adapter renews the fields that say so.
+    pub memory: PlannerMemory,
+    /// The planner's part of [`Self::status`].
+    pub draft: StatusDraft,
     /// Why the plan has these steps, or why it has none. The text stays the same while the situation does.
     pub summary: String,
+}
+
+impl Plan {
+    /// The status to publish, after the adapter has carried out the plan. `before` is the last status, from which conditions and
+    /// problems keep their start.
+    #[must_use]
+    pub fn status(&self, findings: &AdapterFindings, before: Option<&ZkEnsembleStatus>) -> ZkEnsembleStatus {
+        self.draft.clone().build(&self.memory, findings, before)
+    }
 }
 
 /// The members that should exist.
@@ -169,7 +183,7 @@ impl Objects {
 
     /// The whole `zoo.cfg` of a member. That of a non-member lists the members, and the server itself as an observer.
     #[must_use]
-    pub fn zoo_cfg(&self, ensemble: &ZkEnsemble, id: MemberId) -> String {
+    pub fn zoo_cfg(&self, ensemble: &Ensemble, id: MemberId) -> String {
         let mut members = self.committed.clone();
         if !members.contains(id) {
             members.observers.insert(id);
@@ -189,23 +203,23 @@ impl Objects {
 
 /// Decides what to do about `ensemble`, given the observed state and the time.
 #[must_use]
-pub fn plan(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) -> Plan {
+pub fn plan(ensemble: &Ensemble, observed: &Observed, now: Timestamp) -> Plan {
     let plan = plan_present_stage(ensemble, observed, now);
-    let rollout = &plan.status.rollout;
+    let rollout = &plan.memory.rollout;
     // The stage of a revision says how far it is in a change that takes several rollouts.
     let is_last_stage = TransitionStage::of(&plan.objects.revision) == TransitionStage::wanted(ensemble);
-    if rollout.phase != Phase::Complete || is_last_stage {
+    if rollout.phase != Some(Phase::Complete) || is_last_stage {
         return plan;
     }
 
     // Some changes, such as that to TLS, take several rollouts, and the members are ready for the next one. So the planner
     // does not report this rollout as complete, and begins the next one at once.
     let mut ensemble = ensemble.clone();
-    ensemble.status.get_or_insert_default().rollout = rollout.clone();
+    ensemble.memory.rollout = rollout.clone();
     plan_present_stage(&ensemble, observed, now)
 }
 
-fn plan_present_stage(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) -> Plan {
+fn plan_present_stage(ensemble: &Ensemble, observed: &Observed, now: Timestamp) -> Plan {
     // Interpret what was observed.
     let view = EnsembleView::new(ensemble, observed);
     // This compares the digests that the members report, to find those whose data differs.
@@ -231,7 +245,8 @@ fn plan_present_stage(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp
         rollout.yield_to(reconciler, &view.names);
     }
     let context = ReconcileContext { ensemble, observed, view: &view, found: &found, rollout: &rollout, now };
-    let status = status::status(&context, &decision, &steps);
+    let memory = status::remember(&context, &decision, &steps);
+    let draft = status::draft(&context, &decision, &memory);
 
     Plan {
         objects,
@@ -242,7 +257,8 @@ fn plan_present_stage(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp
         reconciler: decision.reconciler,
         summary: decision.summary(&context),
         steps,
-        status,
+        memory,
+        draft,
         membership: view.membership,
         names: view.names,
     }

@@ -10,7 +10,7 @@
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
-use zk_crd::{MAX_OBSERVERS, MAX_VOTERS, ZkEnsemble, ZkEnsembleSpec};
+use zk_crd::{MAX_OBSERVERS, MAX_VOTERS, ZkEnsembleSpec};
 use zk_member_api::Zxid;
 
 /// The id of a member: the content of its `myid` file and the `N` of `server.N`.
@@ -58,16 +58,6 @@ impl MemberId {
 }
 
 impl Membership {
-    /// The configuration in the last status. The operator also records the configuration in a ConfigMap. This one takes the
-    /// place of that record if a user has deleted it.
-    #[must_use]
-    pub fn published(ensemble: &ZkEnsemble) -> Option<Self> {
-        let published = ensemble.status.as_ref()?.configuration.as_ref()?;
-        let ids = |ids: &[u64]| ids.iter().copied().map(MemberId).collect();
-        let version = published.version.parse().unwrap_or_default();
-        Some(Self { voters: ids(&published.voters), observers: ids(&published.observers), version })
-    }
-
     /// The membership that `spec` asks for.
     #[must_use]
     pub fn wanted(spec: &ZkEnsembleSpec) -> Self {

@@ -10,7 +10,7 @@ use zk_member_api::{LogPosition, Zxid};
 
 use crate::layout::Names;
 use crate::membership::{MemberId, Membership};
-use crate::template::revision::Revision;
+use crate::revision::Revision;
 
 /// One step.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -30,6 +30,7 @@ use super::context::{StepContext, StepOutcome};
 use super::events::Event;
 use super::evict::{StopOutcome, delete, evict};
 use super::observation::ClusterObservation;
+use super::reconcile::desired_state;
 use super::{Error, templates};
 
 /// A step that is refused this often in a row gets a warning. Fewer refusals are usual: a disruption budget, for example,
@@ -61,7 +62,7 @@ impl StepContext<'_> {
                 // `begun`: a quorum has had a history. From then on, only a recovery that a user asks for lets a member begin
                 // without data.
                 let record = Some(MembershipRecord { members: members.clone(), begun: *begun });
-                let desired = DesiredState { record, ..self.desired_state(plan, observation) };
+                let desired = DesiredState { record, ..desired_state(plan, observation) };
                 self.apply(&desired.members_manifest(), observation).await?;
                 StepOutcome::Done
             }
@@ -182,7 +183,7 @@ impl StepContext<'_> {
     ) -> Result<StopOutcome, Error> {
         let grace = self.pod_grace_seconds();
         let pods: Api<Pod> = Api::namespaced(self.cluster.client.clone(), self.namespace());
-        let desired = self.desired_state(plan, observation);
+        let desired = desired_state(plan, observation);
 
         // The first case: a new member is still an observer. The budget protects its pod in the voters' StatefulSet, although it
         // has no vote, and only a restart may repair such a pod. While there is such a member, no budget holds up a restart,
@@ -200,7 +201,7 @@ impl StepContext<'_> {
         // The budget needs all voters but one. With more than three, that is stricter than a quorum, and with three it is the
         // same. `has_unready_voter`: a voter's server is ready and its pod is not, so the budget misses a vote that exists.
         let is_other_voter_down =
-            plan.status.members.iter().any(|row| row.voter && row.id != member.0 && !row.joined);
+            plan.draft.members().iter().any(|row| row.voter && row.id != member.0 && !row.joined);
         let is_budget_too_strict =
             desired.has_unready_voter || (is_other_voter_down && desired.members.voters.len() > 3);
         // The API server names the budget only in its message. But it asks a budget only if no other one selects the pod.

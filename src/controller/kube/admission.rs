@@ -88,7 +88,7 @@ impl Admission {
             .members
             .iter()
             .map(|member| member.id)
-            .filter(|_| plan.status.rollout.phase != Phase::Hibernating);
+            .filter(|_| plan.memory.rollout.phase != Some(Phase::Hibernating));
         let absent = wanted.filter(|id| {
             !observation.pods.contains_key(id) && observation.sets.contains_key(&Component::of(*id))
         });

@@ -10,6 +10,7 @@ use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 use tracing::warn;
+use zk_crd::ZkEnsemble;
 use zk_plan::agent::{AgentJob, AgentReport, PORT};
 use zk_plan::template::objects::{AGENT, DesiredState, Manifest, ObjectKind, agent, runs_agent};
 
@@ -27,6 +28,8 @@ pub(super) struct Deployed(BTreeMap<String, (Manifest, Instant)>);
 /// The agents of one ensemble in one reconcile.
 pub(super) struct Agents<'a> {
     pub(super) cluster: &'a Cluster,
+    /// The resource with its last status.
+    resource: &'a ZkEnsemble,
     pub(super) desired_state: &'a DesiredState<'a>,
     /// Whether the agents stay as they are: none is applied or removed.
     pub(super) is_frozen: bool,
@@ -38,11 +41,12 @@ pub(super) struct Agents<'a> {
 impl<'a> Agents<'a> {
     pub(super) fn new(
         cluster: &'a Cluster,
+        resource: &'a ZkEnsemble,
         desired_state: &'a DesiredState<'a>,
         pods: &'a [Pod],
         deployed: &'a mut Deployed,
     ) -> Self {
-        Self { cluster, desired_state, is_frozen: false, pods, deployed, wanted: BTreeSet::new() }
+        Self { cluster, resource, desired_state, is_frozen: false, pods, deployed, wanted: BTreeSet::new() }
     }
 
     /// Runs an agent for `job`, and returns its report.
@@ -50,8 +54,7 @@ impl<'a> Agents<'a> {
     /// # Errors
     /// Why there is no report yet.
     pub(super) async fn run(&mut self, job: &AgentJob) -> Result<AgentReport, String> {
-        let (ensemble, manifest) =
-            (self.desired_state.ensemble, agent(self.desired_state, &self.cluster.agent_image, job));
+        let (ensemble, manifest) = (self.resource, agent(self.desired_state, &self.cluster.agent_image, job));
         let name = manifest.name.clone();
         self.wanted.insert(name.clone());
         let pod = self.pods.iter().find(|pod| runs_agent(pod, &manifest));
@@ -87,7 +90,7 @@ impl<'a> Agents<'a> {
 
     /// Deletes the agents that this reconcile did not run.
     pub(super) async fn remove_others(self) {
-        let ensemble = self.desired_state.ensemble;
+        let ensemble = self.resource;
         if self.is_frozen {
             return;
         }

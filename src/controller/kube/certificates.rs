@@ -9,7 +9,7 @@ use kube::api::{Api, DynamicObject, ListParams};
 use serde_json::Value;
 use zk_crd::ZkEnsemble;
 use zk_plan::template::objects::{CERTIFICATE_KIND, DesiredState, ObjectKind, selector_text};
-use zk_plan::{AUTHORITY, Certificate, CertificateFault, issuers, secrets_of};
+use zk_plan::{AUTHORITY, Certificate, CertificateFault, Ensemble, issuers, secrets_of};
 
 use super::apply::{Applier, LastApplied, ObjectVersion, controller, missing};
 use super::context::StepContext;
@@ -123,7 +123,7 @@ fn is_being_left(ensemble: &ZkEnsemble, observation: &ClusterObservation, secret
         let client = tls.client.iter().map(|tls| &tls.secret_name);
         client.chain(tls.quorum.iter().map(|tls| &tls.secret_name)).any(|name| name == secret)
     });
-    !named && (secrets_of(ensemble).contains(secret) || observation.mounts(secret))
+    !named && (secrets_of(&Ensemble::from(ensemble)).contains(secret) || observation.mounts(secret))
 }
 
 /// The ensemble's objects of `kind` whose controller has the UID `owner`.

@@ -5,7 +5,7 @@ use kube::runtime::watcher::Event;
 use serde_json::{Value, json};
 use zk_crd::{PAUSE, ZkEnsemble};
 use zk_plan::template::objects::{AGENT, DesiredState};
-use zk_plan::{History, Layout, MemberId, Membership, Revision, Timestamp};
+use zk_plan::{Ensemble, History, Layout, MemberId, Membership, Revision, Timestamp};
 
 use super::agents::{Agents, Deployed};
 use super::apply::LastApplied;
@@ -79,8 +79,9 @@ async fn the_status_renews_a_deleted_record_if_a_pvc_is_left() {
 async fn a_deployment_of_another_owner_stays_although_its_pod_looks_like_an_agent() {
     let (api, other) = (FakeApi::start(), "/apis/apps/v1/namespaces/n/deployments/other");
     api.put(other, json!({ "metadata": { "name": "other" } }));
+    let zoo = api.ensemble("zoo", "");
     let desired_state = DesiredState {
-        ensemble: &api.ensemble("zoo", ""),
+        ensemble: &Ensemble::from(&zoo),
         revision: Revision::default(),
         server_image: zk_plan::ServerImage::default(),
         layout: Layout::Cluster { namespace: "n".to_owned(), domain: "d".to_owned() },
@@ -94,7 +95,7 @@ async fn a_deployment_of_another_owner_stays_although_its_pod_looks_like_an_agen
         has_unready_voter: false,
     };
     let pod = serde_json::from_value(json!({ "metadata": { "labels": { AGENT: "other" } } })).expect("a pod");
-    Agents::new(&api.cluster, &desired_state, &[pod], &mut Deployed::default()).remove_others().await;
+    Agents::new(&api.cluster, &zoo, &desired_state, &[pod], &mut Deployed::default()).remove_others().await;
     assert!(api.has(other));
 }
 

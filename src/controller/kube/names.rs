@@ -7,11 +7,8 @@
 use k8s_openapi::Resource as _;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::api::{Api, ListParams};
-use zk_crd::{ConditionType, Reason, ZkEnsembleStatus};
-use zk_plan::Timestamp;
-use zk_plan::status::adapter;
 use zk_plan::template::objects::{INSTANCE, MANAGED_BY, MANAGER, ObjectKind};
 
 use super::Error;
@@ -98,22 +95,6 @@ impl Error {
     /// Whether the ensemble can continue with its present members.
     pub(super) fn spares_members(&self) -> bool {
         matches!(self, Self::NameTaken(taken) if taken.begun && taken.for_observers)
-    }
-
-    /// Reports in `status` that a name is taken. Returns false for any other error.
-    pub(super) fn tell_taken(
-        &self,
-        status: &mut ZkEnsembleStatus,
-        before: Option<&ZkEnsembleStatus>,
-    ) -> bool {
-        let Self::NameTaken(taken) = self else { return false };
-        let message = taken.to_string();
-        let now = Timestamp::now();
-        adapter::report(status, Reason::NameTaken, &message, before, now);
-
-        let stopped = if taken.begun { ConditionType::ScaleAllowed } else { ConditionType::Progressing };
-        status.deny(stopped, Reason::NameTaken, &message, before, Time(now));
-        true
     }
 }
 

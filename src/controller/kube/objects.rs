@@ -23,12 +23,13 @@ use zk_plan::template::objects::{
     Component, DesiredState, Manifest, ObjectKind, POD_MONITOR, put_settings, revision_of_config,
     session_secret, stateful_set, stateful_set_name, token_secret,
 };
-use zk_plan::{HeldTemplate, PendingRestarts, Plan, Revision, TransitionStage};
+use zk_plan::{Ensemble, HeldTemplate, PendingRestarts, Plan, Revision, TransitionStage};
 
 use super::apply::{Applier, missing};
 use super::context::StepContext;
 use super::events::Event;
 use super::observation::ClusterObservation;
+use super::reconcile::desired_state;
 use super::{Cluster, Error, templates};
 
 /// Kinds of which an ensemble has objects only if the resource asks for them.
@@ -73,7 +74,7 @@ impl Cluster {
 
     /// Whether this operator renders the template of `revision` from the present resource. An earlier operator may have
     /// rendered another template for the same resource, and that template has its own revision.
-    fn renders(&self, ensemble: &ZkEnsemble, revision: &Revision) -> bool {
+    fn renders(&self, ensemble: &Ensemble, revision: &Revision) -> bool {
         *revision == Revision::by(&self.release, ensemble, TransitionStage::of(revision))
     }
 
@@ -102,7 +103,7 @@ impl StepContext<'_> {
         plan: &Plan,
         observation: &ClusterObservation,
     ) -> Result<Option<Error>, Error> {
-        let desired = self.desired_state(plan, observation);
+        let desired = desired_state(plan, observation);
         // The operator has not recorded a membership yet, so the ensemble is new.
         if observation.record.is_none() {
             self.check_names(&desired, observation).await?;
@@ -206,7 +207,7 @@ impl StepContext<'_> {
     ) -> Vec<Manifest> {
         // The plan has the settings that servers reload without a restart. If an earlier operator made the ConfigMap of this
         // revision, all other lines in it must stay as they are.
-        let is_own_revision = self.cluster.renders(self.ensemble, &desired.revision);
+        let is_own_revision = self.cluster.renders(desired.ensemble, &desired.revision);
         let earlier_config = if is_own_revision { None } else { observation.config(&desired.revision) };
 
         let mut manifests = desired.manifests();
@@ -239,7 +240,7 @@ impl StepContext<'_> {
 
         // In a *hibernation*, a user has asked to stop all members, and `plan.awake` has those that may still run. The replicas
         // only go down: a member that has stopped stays so, whatever the planner still waits for.
-        if observation.observed.hibernates(self.ensemble) {
+        if observation.observed.hibernates(desired.ensemble) {
             let present = match observation.sets.get(&component).and_then(|set| set.spec.as_ref()?.replicas) {
                 Some(replicas) => u64::from(replicas.unsigned_abs()),
                 None => observation.pod_count(component),
@@ -356,9 +357,8 @@ impl StepContext<'_> {
     ) -> Result<(), Error> {
         // A revision is also needed if the status records that members have worked with it, if the plan uses it, or if a member
         // or a set has it.
-        let rollout = &plan.status.rollout;
-        let proven = rollout.last_completed.iter().chain(&rollout.joined_revisions);
-        needed.extend(proven.map(|text| Revision::recorded(text)));
+        let rollout = &plan.memory.rollout;
+        needed.extend(rollout.completed.iter().chain(&rollout.joined).cloned());
         needed.extend([plan.objects.revision.clone(), plan.template.clone()]);
         needed.extend(observation.observed.members.values().map(|member| member.revision.clone()));
         needed.extend(observation.sets.values().filter_map(templates::held));

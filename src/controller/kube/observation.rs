@@ -10,7 +10,7 @@ use zk_crd::PodTemplate;
 use zk_plan::template::objects::{
     Component, MembershipRecord, ObjectKind, PENDING_RESTARTS, has_secure_port, revision_of_config,
 };
-use zk_plan::{MemberId, Observed, PendingRestarts, Revision, placement};
+use zk_plan::{Ensemble, MemberId, Observed, PendingRestarts, Revision, placement};
 
 use super::apply::ObjectVersions;
 
@@ -19,6 +19,8 @@ const VALID: Duration = Duration::from_secs(10);
 
 /// Everything that one reconcile has observed.
 pub(super) struct ClusterObservation {
+    /// The resource as the planner gets it.
+    pub(super) ensemble: Ensemble,
     /// The input for the planner.
     pub(super) observed: Observed,
     /// The pods, by member.

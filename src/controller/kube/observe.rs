@@ -29,8 +29,8 @@ use zk_plan::template::objects::{
     AGENT, Component, MembershipRecord, ObjectKind, member_of_pod, recorded, selector_text, stateful_set_name,
 };
 use zk_plan::{
-    History, Layout, MemberId, MemberServices, Membership, Observed, PendingRestarts, Process, Timestamp,
-    member_service,
+    Ensemble, History, Layout, MemberId, MemberServices, Membership, Observed, PendingRestarts, Process,
+    Timestamp, member_service,
 };
 use zk_probe::ProbeError;
 
@@ -97,7 +97,8 @@ impl Cluster {
         versions.extend(unwatched.versions(name));
 
         // Until the ensemble has begun, the record names the members that may start without data. Afterwards it is the membership.
-        let record = membership_record(ensemble, &objects, owner)?;
+        let planned = Ensemble::from(ensemble);
+        let record = membership_record(&planned, &objects, owner)?;
         let layout =
             Layout::Cluster { namespace: namespace.to_owned(), domain: ensemble.spec.cluster_domain.clone() };
         let observed = Observed {
@@ -120,6 +121,7 @@ impl Cluster {
 
         let Objects { pods, sets, configs, pvcs, .. } = objects;
         let mut observation = ClusterObservation {
+            ensemble: planned,
             observed,
             record,
             pods: member_pods(ensemble, pods),
@@ -253,7 +255,7 @@ async fn poll_members(observation: &mut ClusterObservation, now: Timestamp) {
 
 /// Returns the membership that the operator has recorded in a ConfigMap. If that is gone, the copy in the status counts.
 fn membership_record(
-    ensemble: &ZkEnsemble,
+    ensemble: &Ensemble,
     objects: &Objects,
     owner: &str,
 ) -> Result<Option<MembershipRecord>, Error> {
@@ -271,7 +273,7 @@ fn membership_record(
     if objects.pvcs.is_empty() {
         return Ok(None);
     }
-    Ok(Membership::published(ensemble).map(|members| MembershipRecord { members, begun: true }))
+    Ok(ensemble.memory.configuration.clone().map(|members| MembershipRecord { members, begun: true }))
 }
 
 /// Returns the versions of the objects that belong to the resource with the UID `owner`.

@@ -23,15 +23,12 @@
 
 use std::time::{Duration, Instant};
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use tracing::{debug, info};
 use zk_crd::{ZkEnsemble, ZkEnsembleStatus};
 use zk_plan::status::events::{AnnouncedEvents, EventNotice};
-use zk_plan::status::{adapter, kinds, last_copy};
-use zk_plan::template::objects::{DATA_CLAIM, DesiredState, LOG_CLAIM, MembershipRecord, lasting_hints};
-use zk_plan::{
-    History, MemberId, NodeCapacity, Plan, ServerStatus, Step, Timestamp, plan, stored_status, upgrade,
-};
+use zk_plan::status::{AdapterFindings, AgentFinding, Refusal};
+use zk_plan::template::objects::{DATA_CLAIM, DesiredState, LOG_CLAIM, MembershipRecord};
+use zk_plan::{History, MemberId, NodeCapacity, Plan, ServerStatus, Step, Timestamp, plan, upgrade};
 
 use super::admission::Admission;
 use super::agents::{Agents, Deployed};
@@ -108,7 +105,8 @@ impl Cluster {
         ensemble: &ZkEnsemble,
         memory: &mut ReconcileMemory,
     ) -> Result<ReconcileResult, Error> {
-        let result = self.observe_and_act(ensemble, memory).await;
+        // The futures of a reconcile hold several resources and statuses, which would fill the stack of a debug build.
+        let result = Box::pin(self.observe_and_act(ensemble, memory)).await;
 
         // Without an observation there is no new status. The old one can still name a permission that the operator lacks.
         if result.is_err()
@@ -125,54 +123,54 @@ impl Cluster {
         ensemble: &ZkEnsemble,
         memory: &mut ReconcileMemory,
     ) -> Result<ReconcileResult, Error> {
-        // From here on, `ensemble.status` is the previous status, and `plan.status` is the new one.
+        // From here on, `ensemble.status` is the previous status, and `status` is the new one.
         let now = Timestamp::now();
         let mut ensemble = self.with_last_status(ensemble, memory, now).await?;
         // `kubectl rollout restart` marks a StatefulSet. The planner learns of that through the status.
         let sets = self.cache.sets(&namespaced_name(&ensemble));
         templates::record_restart(&mut ensemble, &sets, now);
 
-        let (observation, mut plan) = self.decide(&ensemble, memory, now).await?;
-        plan.status.lost_pods = memory.searches.update(self, &ensemble, &plan.status.lost_pods, &observation);
+        let (observation, mut plan) = Box::pin(self.decide(&ensemble, memory, now)).await?;
+        plan.memory.lost_pods = memory.searches.update(self, &ensemble, &plan.memory.lost_pods, &observation);
 
         let mut steps = Vec::new();
         let outcome = self.act(&ensemble, &plan, &observation, memory, &mut steps).await;
-        let has_refusal = self.report_refusal(&ensemble, &outcome, &mut plan.status).await;
-        // The condition `Stalled` sums up other conditions, which the refusal may have changed.
-        plan.status.set_stalled(ensemble.status.as_ref(), Time(now));
+        let refusal = self.refusal(&ensemble, &outcome).await;
 
-        let desired = desired_state(&ensemble, &plan, &observation);
-        let mut agents = Agents::new(self, &desired, &observation.agents, &mut memory.deployed);
+        let desired = desired_state(&plan, &observation);
+        let mut agents = Agents::new(self, &ensemble, &desired, &observation.agents, &mut memory.deployed);
         // A new agent could not read servers that are too old, so during a hold the present one goes on.
         agents.is_frozen = ensemble.reconciliation_paused() || plan.is_on_hold;
-        run_agents(agents, &observation, &mut plan.status).await;
+        let agent = run_agent(&mut agents, &observation, &mut plan).await;
+        agents.remove_others().await;
+
+        let findings = AdapterFindings { refusal, agent };
+        let status = plan.status(&findings, ensemble.status.as_ref());
         debug!(
             namespace = ensemble.metadata.namespace,
             ensemble = ensemble.name(),
             summary = plan.summary,
-            waits = plan.status.refusal,
+            waits = status.refusal,
             "reconcile"
         );
 
-        // A refusal or an agent may have added problems. `complete` sorts them, and gives each its urgency and its start.
-        kinds::complete(&mut plan.status, ensemble.status.as_ref(), now);
-        log_problems(&ensemble, memory.status.as_ref(), &plan.status);
-        let notices = memory.announced.news(&plan.status, Timestamp::now());
+        log_problems(&ensemble, memory.status.as_ref(), &status);
+        let notices = memory.announced.news(&status, Timestamp::now());
         for EventNotice { warning, reason, note, .. } in notices {
             self.tell(&ensemble, Event { warning, reason: &reason, note: &note, pod: None }).await;
         }
 
-        memory.status = Some(plan.status.clone());
-        let published = self.publish(&ensemble, &plan.status, &mut memory.published).await;
+        memory.status = Some(status.clone());
+        let published = self.publish(&ensemble, &status, &mut memory.published).await;
 
         let failure = outcome.err().or(published.err());
-        let again = requeue_delay(&ensemble, &plan, has_refusal, now);
-        let is_zxid_unchanged =
-            ensemble.status.as_ref().is_some_and(|before| before.zxid == plan.status.zxid);
+        let is_acting = findings.refusal.is_some() || !plan.steps.is_empty();
+        let again = requeue_delay(&ensemble, &status, is_acting, now);
+        let is_zxid_unchanged = ensemble.status.as_ref().is_some_and(|before| before.zxid == status.zxid);
         let idle = again == STEADY && is_zxid_unchanged;
         let server_status =
             observation.observed.members.into_iter().map(|(id, member)| (id, member.server_status)).collect();
-        Ok(ReconcileResult { status: plan.status, server_status, steps, again, idle, failure })
+        Ok(ReconcileResult { status, server_status, steps, again, idle, failure })
     }
 
     /// Returns `ensemble` with the status of the last reconcile, because the one in the API server may be older.
@@ -207,7 +205,6 @@ impl Cluster {
             let inherited = self.applier(&ensemble).inherited_hints().await?;
             ensemble.status = inherited.or(ensemble.status);
         }
-        ensemble.status.iter_mut().for_each(stored_status::update);
         Ok(ensemble)
     }
 
@@ -250,13 +247,13 @@ impl Cluster {
             memory.refused_expansions.volumes(numbering, LOG_CLAIM, &observation.pvcs);
 
         // A new version of the operator may bring a new pod template. Only a few ensembles at a time may restart for that.
-        let progress = upgrade(ensemble, &observation.observed);
+        let progress = upgrade(&observation.ensemble, &observation.observed);
         // Only a healthy ensemble may begin, and the status of an earlier process does not show that it is healthy at present.
         let was_observed = memory.status.is_some();
         observation.observed.upgrade_delay =
             self.upgrade_slots.delay_for(namespaced_name(ensemble), ensemble, progress, was_observed);
 
-        observation.observed.update_history(ensemble, now);
+        observation.observed.update_history(&observation.ensemble, now);
         memory.history = observation.observed.history.clone();
 
         observation.observed.capacity = self.capacity(ensemble, &observation, &mut memory.capacity);
@@ -268,8 +265,8 @@ impl Cluster {
         // wanted one and an earlier one for missing members.
         loop {
             memory.admission.tell(&mut observation);
-            let plan = plan(ensemble, &observation.observed, now);
-            let desired = desired_state(ensemble, &plan, &observation);
+            let plan = plan(&observation.ensemble, &observation.observed, now);
+            let desired = desired_state(&plan, &observation);
             let has_new_refusal = self.try_pods(&desired, &plan, &observation, &mut memory.admission).await?;
             if !has_new_refusal {
                 return Ok((observation, plan));
@@ -310,38 +307,29 @@ impl Cluster {
         ownership.and(outcome)
     }
 
-    /// Writes into `status` why the reconcile could not carry out its plan. Returns whether it has written a reason. A permission
-    /// that the operator has recently lacked for this namespace counts even if `outcome` is good.
-    async fn report_refusal(
+    /// Why the reconcile could not carry out its plan. A permission that the operator has recently lacked for this namespace counts
+    /// even if `outcome` is good.
+    async fn refusal(
         &self,
         ensemble: &ZkEnsemble,
         outcome: &Result<Option<String>, Error>,
-        status: &mut ZkEnsembleStatus,
-    ) -> bool {
-        // A name that another object has taken is reported in conditions of its own.
-        if let Err(error) = outcome
-            && error.tell_taken(status, ensemble.status.as_ref())
-        {
-            return true;
+    ) -> Option<Refusal> {
+        if let Err(Error::NameTaken(taken)) = outcome {
+            return Some(Refusal::NameTaken { message: taken.to_string(), has_begun: taken.begun });
         }
 
-        // Only a person can grant a permission. So a missing one gets a warning event, and stays out of `Progressing`.
         if let Some(missing) = self.missing_permission(ensemble) {
             let reported = ensemble.status.as_ref().and_then(|last| last.refusal.as_ref());
             if reported != Some(&missing) {
                 self.tell_missing_permission(ensemble, &missing).await;
             }
-            status.refusal = Some(missing);
-            return true;
+            return Some(Refusal::MissingPermission(missing));
         }
 
-        let why = match outcome {
-            Ok(None) => return false,
-            Ok(Some(why)) => why.clone(),
-            Err(error) => error.to_string(),
-        };
-        adapter::report_refusal(status, why);
-        true
+        match outcome {
+            Ok(wait) => wait.clone().map(Refusal::Other),
+            Err(error) => Some(Refusal::Other(error.to_string())),
+        }
     }
 
     fn missing_permission(&self, ensemble: &ZkEnsemble) -> Option<String> {
@@ -354,53 +342,44 @@ impl Cluster {
     }
 }
 
-/// Runs the one agent that the ensemble needs at present, if any, and removes the others.
-async fn run_agents(mut agents: Agents<'_>, observation: &ClusterObservation, status: &mut ZkEnsembleStatus) {
-    let ensemble = agents.desired_state.ensemble;
-    let spec = &ensemble.spec;
+/// Runs the one agent that the ensemble needs at present, if any, and renews the plan's memory from its report.
+async fn run_agent(
+    agents: &mut Agents<'_>,
+    observation: &ClusterObservation,
+    plan: &mut Plan,
+) -> Option<AgentFinding> {
+    let spec = &observation.ensemble.spec;
+    let memory = &mut plan.memory;
 
     // The operator first records the empty members, and later that the ensemble has begun. A restore lies in between.
-    let is_empty = observation.record.as_ref().is_some_and(|record| !record.begun);
-    let has_begun = observation.record.as_ref().is_some_and(|record| record.begun);
-
-    if is_empty && let Some(bootstrap) = &spec.bootstrap {
-        let restore = status.restore.get_or_insert_default();
-        if let Err(why) = agents.restore(bootstrap, restore).await {
-            adapter::explain_progress(status, &why);
-        } else {
-            // The agent reports `tree` when it has read the source.
-            let work = if restore.tree.is_some() { "installs" } else { "reads" };
-            adapter::explain_progress(status, &format!("an agent {work} the data"));
-            status.activity = Some(zk_crd::RESTORING.to_owned());
-        }
-    } else if observation.observed.hibernates(ensemble) {
-        // In a hibernation, an agent runs only to add the last transactions to the backup.
-        if let Some(backup) = &spec.backup
-            && last_copy::is_awaited(status)
-        {
-            agents.copy_last(backup, &observation.observed, status).await;
-        }
-    } else if has_begun
-        && let Some(bootstrap) = &spec.bootstrap
-        && agents.has_unread_report(bootstrap, status.restore.as_ref())
-    {
-        // The restore has ended, but the status lacks the agent's report on the restored tree. The members have their data, so
-        // a failure only leaves the status without that report.
-        let _ = agents.restore(bootstrap, status.restore.get_or_insert_default()).await;
-    } else if has_begun && let Some(backup) = &spec.backup {
-        agents.back_up(backup, status).await;
+    if !observation.record.as_ref()?.begun {
+        let outcome = agents.restore(spec.bootstrap.as_ref()?, memory.restore.get_or_insert_default()).await;
+        return Some(outcome.map_or_else(AgentFinding::RestoreWaits, |()| AgentFinding::Restoring));
     }
 
-    agents.remove_others().await;
+    // In a hibernation, an agent runs only to add the last transactions to the backup.
+    if observation.observed.hibernates(&observation.ensemble) {
+        if !plan.draft.awaits_last_copy() {
+            return None;
+        }
+        return agents.copy_last(spec.backup.as_ref()?, &observation.observed, &mut memory.backup).await;
+    }
+
+    // The restore has ended, but the status lacks the agent's report on the restored tree. The members have their data, so a
+    // failure only leaves the status without that report.
+    if let Some(bootstrap) = &spec.bootstrap
+        && agents.has_unread_report(bootstrap, memory.restore.as_ref())
+    {
+        let _ = agents.restore(bootstrap, memory.restore.get_or_insert_default()).await;
+        return None;
+    }
+
+    Some(agents.back_up(spec.backup.as_ref()?, &mut memory.backup).await)
 }
 
-impl<'a> StepContext<'a> {
+impl StepContext<'_> {
     pub(super) fn namespace(&self) -> &str {
         self.ensemble.metadata.namespace.as_deref().unwrap_or_default()
-    }
-
-    pub(super) fn desired_state(&self, plan: &Plan, observation: &ClusterObservation) -> DesiredState<'a> {
-        desired_state(self.ensemble, plan, observation)
     }
 
     /// Applies the objects and carries out the steps. Returns the failure that has prevented the steps, or else the first
@@ -490,34 +469,30 @@ fn namespaced_name(ensemble: &ZkEnsemble) -> (String, String) {
     (ensemble.metadata.namespace.clone().unwrap_or_default(), ensemble.name().to_owned())
 }
 
-/// Collects the input from which the objects of `ensemble` are rendered.
-fn desired_state<'a>(
-    ensemble: &'a ZkEnsemble,
-    plan: &Plan,
-    observation: &ClusterObservation,
-) -> DesiredState<'a> {
+/// Collects the input from which the objects of the ensemble are rendered.
+pub(super) fn desired_state<'a>(plan: &Plan, observation: &'a ClusterObservation) -> DesiredState<'a> {
     let observed = &observation.observed;
     let record = observation
         .record
         .as_ref()
         .map(|record| MembershipRecord { members: plan.membership.clone(), begun: record.begun });
     // `membership` is None until the ensemble has begun. Until then the status has no hints of its own to save.
-    let hints = if observed.membership.is_some() { Some(lasting_hints(&plan.status)) } else { None };
+    let hints = if observed.membership.is_some() { Some(plan.memory.hints()) } else { None };
 
     DesiredState {
-        ensemble,
+        ensemble: &observation.ensemble,
         revision: plan.objects.revision.clone(),
         server_image: observed.release.image.clone(),
         layout: observed.layout.clone(),
         members: plan.objects.membership(),
         // Voters that have never had a volume. A restore does not wait for them.
-        unprovisioned: plan.status.unprovisioned_voters.iter().copied().map(MemberId).collect(),
+        unprovisioned: plan.draft.unprovisioned_voters(),
         record,
         hints,
         secure: observation.secure(),
         assigned_ids: observation.assigned_ids,
         // The node from which a user has asked to move a member.
-        avoided_node: plan.status.requests.iter().find_map(|request| request.node.clone()),
+        avoided_node: plan.memory.requests.iter().find_map(|request| request.node.clone()),
         has_unready_voter: has_unready_voter(plan, observation),
     }
 }
@@ -525,8 +500,8 @@ fn desired_state<'a>(
 /// Whether the server of a voter is ready while its pod is not, for example because a sidecar fails. The disruption budget must
 /// still protect such a pod. The kubelet's view decides, because the operator may be cut off from a member that votes.
 fn has_unready_voter(plan: &Plan, observation: &ClusterObservation) -> bool {
-    plan.status
-        .members
+    plan.draft
+        .members()
         .iter()
         .filter(|row| row.voter)
         .filter_map(|row| observation.observed.members.get(&MemberId(row.id)))
@@ -552,7 +527,10 @@ mod tests {
                 .expect("a plan");
             let servers =
                 ["0", "observer-0"].map(|pod| format!("zoo-{pod}.zoo-headless.n.svc.cluster.local:{port}"));
-            assert_eq!(plan.status.connection_string, Some(servers.join(",")));
+            assert_eq!(
+                plan.status(&AdapterFindings::default(), None).connection_string,
+                Some(servers.join(","))
+            );
         }
     }
 
@@ -566,11 +544,11 @@ mod tests {
             .observe_and_plan(&zoo, &mut ReconcileMemory::default(), true, now)
             .await
             .expect("a plan");
-        assert!(plan.status.members.iter().all(|row| !row.joined));
+        assert!(plan.draft.members().iter().all(|row| !row.joined));
         for server_ready in [false, true] {
             let member = zk_plan::ObservedMember { server_ready, ..super::super::pods::gone("u", now) };
             observation.observed.members.insert(MemberId(1), member);
-            assert_eq!(desired_state(&zoo, &plan, &observation).has_unready_voter, server_ready);
+            assert_eq!(desired_state(&plan, &observation).has_unready_voter, server_ready);
         }
     }
 
@@ -600,17 +578,13 @@ mod tests {
     async fn one_reconcile_follows_at_once_when_the_agent_has_ended_a_request() {
         let (api, now) = (FakeApi::start(), Timestamp::now());
         let mut zoo = api.ensemble("zoo", "");
-        let (_, mut plan) = api
-            .cluster
-            .observe_and_plan(&zoo, &mut ReconcileMemory::default(), true, now)
-            .await
-            .expect("a plan");
-        plan.status.backup.get_or_insert_default();
-        zoo.status = Some(plan.status.clone());
-        plan.status.backup.get_or_insert_default().drill = Some("first".to_owned());
-        assert_eq!(requeue_delay(&zoo, &plan, false, now), AT_ONCE);
-        zoo.status = Some(plan.status.clone());
-        assert_ne!(requeue_delay(&zoo, &plan, false, now), AT_ONCE);
+        let mut status = api.reconcile(&zoo).await.expect("a reconcile").status;
+        status.backup.get_or_insert_default();
+        zoo.status = Some(status.clone());
+        status.backup.get_or_insert_default().drill = Some("first".to_owned());
+        assert_eq!(requeue_delay(&zoo, &status, false, now), AT_ONCE);
+        zoo.status = Some(status.clone());
+        assert_ne!(requeue_delay(&zoo, &status, false, now), AT_ONCE);
     }
 
     /// Fault: after slow requests, a reconcile carried out its steps on an observation that was up to two minutes old.

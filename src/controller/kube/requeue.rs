@@ -16,7 +16,7 @@
 use std::time::Duration;
 
 use zk_crd::{ConditionExt as _, ConditionType, ZkEnsemble, ZkEnsembleStatus};
-use zk_plan::{Phase, Plan, Timestamp};
+use zk_plan::{Phase, Timestamp};
 
 /// The delay while writes wait for a promotion, or after an agent has ended a request.
 pub(super) const AT_ONCE: Duration = Duration::from_millis(100);
@@ -33,15 +33,14 @@ const BOOTSTRAP_DELAY_MAX: Duration = Duration::from_secs(60);
 /// for the user, so the fastest polls end.
 const PROMOTION_SECONDS: i64 = 60;
 
-/// Returns the time until the next reconcile. `ensemble` has the previous status, and `plan` the new one. `has_refusal` says
-/// whether a step or an object has to wait.
+/// Returns the time until the next reconcile. `ensemble` has the previous status, and `status` is the new one. `is_acting` says
+/// whether there was a step, or an object has to wait.
 pub(super) fn requeue_delay(
     ensemble: &ZkEnsemble,
-    plan: &Plan,
-    has_refusal: bool,
+    status: &ZkEnsembleStatus,
+    is_acting: bool,
     now: Timestamp,
 ) -> Duration {
-    let status = &plan.status;
     if writes_await_promotion(ensemble, status, now) || agent_has_ended_request(ensemble, status) {
         return AT_ONCE;
     }
@@ -55,7 +54,7 @@ pub(super) fn requeue_delay(
         return CHANGING;
     }
 
-    if has_refusal || !plan.steps.is_empty() {
+    if is_acting {
         return SOON;
     }
     if is_bootstrapping {

@@ -7,7 +7,7 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::api::Api;
 use zk_crd::ZkEnsemble;
 use zk_plan::template::objects::{CERTIFICATE_KIND, POD_MONITOR, TOKEN_KEY, token_secret_name};
-use zk_plan::{CERTIFICATE, issuers, secrets_of, session_secret_name};
+use zk_plan::{CERTIFICATE, Ensemble, issuers, secrets_of, session_secret_name};
 
 use super::apply::{LastApplied, ObjectVersion, ObjectVersions};
 use super::certificate_names::CertificateNames;
@@ -54,7 +54,7 @@ impl UnwatchedObjects {
         self.token.is_some()
             && self.has_session_secret == ensemble.spec.secret_session_passwords
             && self.missing_secrets.is_empty()
-            && self.secrets.iter().map(String::as_str).eq(secrets_of(ensemble))
+            && self.secrets.iter().map(String::as_str).eq(secrets_of(&Ensemble::from(ensemble)))
             && self.monitor.as_ref() == applied.version(POD_MONITOR, ensemble.name())
             && self.certificates.are_issued(ensemble, applied)
             && self.at.elapsed() < CURRENT
@@ -96,7 +96,7 @@ impl Cluster {
                 && secrets.get_metadata_opt(&session_secret_name(name)).await?.is_some(),
             monitor,
             certificates,
-            secrets: secrets_of(ensemble).into_iter().map(str::to_owned).collect(),
+            secrets: secrets_of(&Ensemble::from(ensemble)).into_iter().map(str::to_owned).collect(),
             at: Instant::now(),
         })
     }
@@ -119,7 +119,7 @@ async fn client_certificate_names(
 /// Secrets that members need and that do not exist.
 async fn missing_secrets(api: &Api<Secret>, ensemble: &ZkEnsemble) -> Result<Vec<String>, Error> {
     let mut missing = Vec::new();
-    for name in secrets_of(ensemble) {
+    for name in secrets_of(&Ensemble::from(ensemble)) {
         if api.get_metadata_opt(name).await?.is_none() {
             missing.push(name.to_owned());
         }

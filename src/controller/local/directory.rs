@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail};
 use zk_crd::ZkEnsemble;
-use zk_plan::{DesiredMember, Membership, Objects, Reloaded, Zxid};
+use zk_plan::{DesiredMember, Ensemble, Membership, Objects, Reloaded, Zxid};
 
 /// The size in bytes at which a member's log is moved aside. One older part is kept, so a member's logs take at most
 /// twice this size. They are on the disk with the data, and must not fill it.
@@ -134,7 +134,9 @@ impl Root {
     ) -> anyhow::Result<()> {
         let name = ensemble.name();
         for member in &objects.members {
-            let marker = self.prepare(member, &objects.zoo_cfg(ensemble, member.id))?.join("initialize");
+            let marker = self
+                .prepare(member, &objects.zoo_cfg(&Ensemble::from(ensemble), member.id))?
+                .join("initialize");
             if begun {
                 // An interrupted bootstrap may have left a marker, before the user copied the history here.
                 remove(&marker)?;

@@ -8,9 +8,10 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use zk_crd::{ConditionType, Phase, ZkEnsemble, ZkEnsembleStatus};
+use zk_plan::status::AdapterFindings;
 use zk_plan::{
-    History, Layout, MemberId, Membership, Observed, ObservedMember, Plan, Process, Revision, ServerStatus,
-    Step, Timestamp, plan, secrets_of,
+    Ensemble, History, Layout, MemberId, Membership, Observed, ObservedMember, Plan, Process, Revision,
+    ServerStatus, Step, Timestamp, plan, secrets_of,
 };
 use zk_probe::ProbeError;
 
@@ -95,17 +96,21 @@ impl Machine {
             }
         }
         let now = Timestamp::now();
-        observed.update_history(self.source.ensemble(), now);
-        self.history = observed.history.clone();
-        let mut ensemble = self.source.ensemble().clone();
+        let mut resource = self.source.ensemble().clone();
         // Ctrl-C stops a local ensemble, and keeps its data.
-        ensemble.spec.hibernate = false;
+        resource.spec.hibernate = false;
+        let ensemble = Ensemble::from(&resource);
+        observed.update_history(&ensemble, now);
+        self.history = observed.history.clone();
+
         let plan = plan(&ensemble, &observed, now);
         self.remember(&plan.membership);
         self.hand_out_settings(&plan, &observed);
         self.action(&plan, now).await;
-        self.show(&plan, observed);
-        self.tell(plan);
+
+        let status = plan.status(&AdapterFindings::default(), resource.status.as_ref());
+        self.show(&plan, &status, observed);
+        self.tell(&plan, status);
     }
 
     /// Writes the settings that members reload. A server edits the same file until it has the committed configuration.
@@ -128,8 +133,8 @@ impl Machine {
     }
 
     /// Updates the data for the status page and `/metrics`.
-    fn show(&self, plan: &Plan, observed: Observed) {
-        let ensemble = ZkEnsemble { status: Some(plan.status.clone()), ..self.source.ensemble().clone() };
+    fn show(&self, plan: &Plan, status: &ZkEnsembleStatus, observed: Observed) {
+        let ensemble = ZkEnsemble { status: Some(status.clone()), ..self.source.ensemble().clone() };
         let server_status =
             observed.members.into_iter().map(|(id, member)| (id, member.server_status)).collect();
         let steps = plan.steps.iter().map(Step::kind).collect();
@@ -143,7 +148,7 @@ impl Machine {
                 self.printer.lines(&format!("edit refused, the ensemble stays as it is:\n  {why}"));
             }
             Some(ManifestEdit::Accepted) => {
-                let revision = Revision::of(self.source.ensemble());
+                let revision = Revision::of(&Ensemble::from(self.source.ensemble()));
                 // The edit may have removed the cause of earlier refusals.
                 self.retries = Retries::default();
                 self.printer.say(&format!("edit accepted: the template is revision {revision}"));
@@ -192,7 +197,11 @@ impl Machine {
     fn missing_secrets(&self) -> Vec<String> {
         let Layout::Machine { secrets, .. } = &self.layout else { return Vec::new() };
         let missing = |name: &&str| !Path::new(secrets).join(name).is_dir();
-        secrets_of(self.source.ensemble()).into_iter().filter(missing).map(str::to_owned).collect()
+        secrets_of(&Ensemble::from(self.source.ensemble()))
+            .into_iter()
+            .filter(missing)
+            .map(str::to_owned)
+            .collect()
     }
 
     /// Records the membership when it has changed, because no member may answer at the next start.
@@ -206,14 +215,14 @@ impl Machine {
         }
     }
 
-    fn tell(&mut self, plan: Plan) {
-        self.printer.table(&plan.status);
+    fn tell(&mut self, plan: &Plan, status: ZkEnsembleStatus) {
+        self.printer.table(&status);
         if plan.steps.is_empty() {
-            self.printer.once(&plan.status.rollout.phase.to_string().to_lowercase(), &plan.summary);
+            self.printer.once(&status.rollout.phase.to_string().to_lowercase(), &plan.summary);
         }
-        self.publish(&plan.status);
-        let ready = plan.status.is_true(ConditionType::Ready) && plan.status.rollout.phase == Phase::Complete;
-        self.source.ensemble_mut().status = Some(plan.status);
+        self.publish(&status);
+        let ready = status.is_true(ConditionType::Ready) && status.rollout.phase == Phase::Complete;
+        self.source.ensemble_mut().status = Some(status);
         let members = plan.objects.members.len();
         if ready && self.welcomed != members {
             self.welcomed = members;

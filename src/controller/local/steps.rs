@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, bail};
-use zk_plan::{MemberId, Membership, Objects, Plan, Step, StepKey, Timestamp};
+use zk_plan::{Ensemble, MemberId, Membership, Objects, Plan, Step, StepKey, Timestamp};
 
 use super::machine::Machine;
 use super::supervisor::{Launch, Supervisor};
@@ -95,7 +95,7 @@ impl Machine {
             self.membership = newest;
             bail!("the members changed a moment ago");
         }
-        self.root.prepare(desired, &objects.zoo_cfg(self.source.ensemble(), id))?;
+        self.root.prepare(desired, &objects.zoo_cfg(&Ensemble::from(self.source.ensemble()), id))?;
         self.root.trim_log(&desired.address.name)?;
         self.incarnations += 1;
         let launch = Launch {

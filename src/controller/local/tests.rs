@@ -4,7 +4,9 @@ use std::fs;
 use std::path::PathBuf;
 
 use zk_crd::strict;
-use zk_plan::{Layout, MemberId, Membership, Objects, Observed, Revision, Step, Timestamp, Zxid, plan};
+use zk_plan::{
+    Ensemble, Layout, MemberId, Membership, Objects, Observed, Revision, Step, Timestamp, Zxid, plan,
+};
 
 use super::directory::Root;
 use super::file_directory;
@@ -27,8 +29,12 @@ fn place() -> Place {
     let ensemble = strict::read(THREE).expect("the example");
     let layout =
         Layout::Machine { base_port: 2181, root: root.path().display().to_string(), secrets: String::new() };
-    let objects =
-        Objects::of(&ensemble, Revision::of(&ensemble), &Membership::wanted(&ensemble.spec), &layout);
+    let objects = Objects::of(
+        &ensemble,
+        Revision::of(&Ensemble::from(&ensemble)),
+        &Membership::wanted(&ensemble.spec),
+        &layout,
+    );
     Place { directory, root, layout, objects }
 }
 
@@ -37,7 +43,11 @@ impl Place {
     fn bootstrap(&self) -> Result<String, String> {
         let stored = Some(self.root.histories(NAME).expect("readable"));
         let observed = Observed { stored, ..Observed::new(self.layout.clone()) };
-        let planned = plan(&strict::read(THREE).expect("the example"), &observed, Timestamp::UNIX_EPOCH);
+        let planned = plan(
+            &Ensemble::from(&strict::read(THREE).expect("the example")),
+            &observed,
+            Timestamp::UNIX_EPOCH,
+        );
         let [Step::Record { begun, .. }] = planned.steps[..] else { return Err(planned.summary) };
         self.root
             .bootstrap(&strict::read(THREE).expect("the example"), &planned.objects, begun)

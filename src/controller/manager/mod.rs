@@ -33,6 +33,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 use tracing::{error, info, warn};
 use zk_http::listen;
+use zk_plan::Ensemble;
 use zk_plan::was_upgrading;
 
 use self::reconcile::{GuardedEnsemble, reconcile, retry_later};
@@ -246,7 +247,7 @@ async fn run_ensemble_controller(
 /// Returns the name of the ensemble if an earlier process began to give it a new operator's template.
 fn name_if_upgrading(object: &GuardedEnsemble) -> Option<Name> {
     let ensemble = object.0.as_ref().ok()?;
-    if !was_upgrading(ensemble) {
+    if !was_upgrading(&Ensemble::from(ensemble)) {
         return None;
     }
     Some((ensemble.namespace().unwrap_or_default(), ensemble.name_any()))

@@ -15,8 +15,9 @@ use super::history::History;
 use super::server_status::ServerStatus;
 use crate::layout::{Layout, Names};
 use crate::membership::{MemberId, Membership};
+use crate::planner_memory::Ensemble;
+use crate::revision::Revision;
 use crate::template::release::Release;
-use crate::template::revision::Revision;
 
 /// What an adapter saw of one ensemble in one reconcile.
 #[derive(Clone, Debug)]
@@ -168,12 +169,11 @@ impl Observed {
     /// Whether the members are to stop. An ensemble first begins, so that it has a record of its members. It also first
     /// replaces deleted PVCs, whose data would end with the pods, and fills new volumes.
     #[must_use]
-    pub fn hibernates(&self, ensemble: &ZkEnsemble) -> bool {
+    pub fn hibernates(&self, ensemble: &Ensemble) -> bool {
         let keeps_data = |members: &Membership| !members.ids().any(|id| self.has_deleted_claim(id));
         // `fills_volume` is true for up to five minutes while a voter with a new volume has yet to copy the leader's data. That
         // delays only the start of a hibernation, and does not interrupt one.
-        let is_hibernating =
-            ensemble.status.as_ref().is_some_and(|status| status.rollout.phase == Phase::Hibernating);
+        let is_hibernating = ensemble.memory.rollout.phase == Some(Phase::Hibernating);
         ensemble.spec.hibernate
             && self.membership.as_ref().is_some_and(keeps_data)
             && (is_hibernating || !self.history.fills_volume())

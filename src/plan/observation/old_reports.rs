@@ -12,6 +12,7 @@ use zk_crd::ZkEnsemble;
 use zk_member_api::{SourceServer, SourceSummary, Zxid};
 
 use super::observed::{OldEnsemble, OldPodEnding};
+use crate::planner_memory::Ensemble;
 use crate::template::old_servers::FIELD;
 
 /// What each member says about each old server. So a server appears once for each member.
@@ -72,16 +73,12 @@ pub(crate) fn clients(old: &OldEnsemble) -> Option<i64> {
 /// The last transaction that a server has reported, now or earlier. A promotion needs a member that has it. By then the old
 /// servers are stopped, so the status keeps the value as `source_zxid`. The start of an epoch (counter 0) is no transaction, and
 /// a server that the members cannot follow gives them none.
-pub(crate) fn last_zxid(ensemble: &ZkEnsemble, old: &OldEnsemble) -> Option<Zxid> {
-    let before = ensemble
-        .status
-        .as_ref()
-        .and_then(|status| status.migration.as_ref()?.source_zxid.as_ref()?.parse().ok());
+pub(crate) fn last_zxid(ensemble: &Ensemble, old: &OldEnsemble) -> Option<Zxid> {
     let now = summaries(old)
         .into_values()
         .filter(|summary| unsupported(summary).is_none())
         .map(|summary| summary.zxid);
-    now.filter(|zxid| zxid.counter() > 0).chain(before).max()
+    now.filter(|zxid| zxid.counter() > 0).chain(ensemble.memory.source_zxid).max()
 }
 
 /// Checks that the members can follow these servers, and that the resource lists every voter.

@@ -7,17 +7,16 @@
 //! at neighbouring levels can run together. So the next level is at most one away from each level that is in use. Session
 //! passwords change in the same way. The exception is TLS that is removed during an outage: see `next_tls`.
 
-use zk_crd::ZkEnsemble;
-
 use super::observed::{Observed, Process};
 use super::server_status::{ServerStatus, has_leader};
-use crate::template::revision::Revision;
+use crate::planner_memory::Ensemble;
+use crate::revision::Revision;
 use crate::template::secrets::{latest_quorum_secret, recorded_quorum_secret};
 use crate::template::transition::{TransitionLevel, TransitionStage};
 
 /// The stage to which members are brought now. As a rule, it is the one nearest to the wanted stage that is compatible with all
 /// running members, and with members that may be started from the last template that worked.
-pub(crate) fn next(ensemble: &ZkEnsemble, observed: &Observed) -> TransitionStage {
+pub(crate) fn next(ensemble: &Ensemble, observed: &Observed) -> TransitionStage {
     let wanted = TransitionStage::wanted(ensemble);
     // No membership is recorded before the bootstrap. Members do not connect to each other yet, so they can begin at any stage.
     // But a *migration* takes over an old ensemble or its volumes. Those sessions have the passwords of Apache ZooKeeper, so the
@@ -83,7 +82,7 @@ fn nearest(wanted: TransitionLevel, used: &[TransitionLevel]) -> TransitionLevel
 /// the recorded one only after a member joined with it. `joined` says whether a member is known to have joined with a revision,
 /// which means that it has synced with a leader and caught up.
 pub(crate) fn remember(
-    ensemble: &ZkEnsemble,
+    ensemble: &Ensemble,
     observed: &Observed,
     joined: impl Fn(&Revision) -> bool,
 ) -> Option<String> {
@@ -131,11 +130,9 @@ fn of_voters(observed: &Observed) -> Vec<TransitionLevel> {
 }
 
 /// The stages of the members, and that of the last completed rollout, from whose template a lost member may be started.
-fn in_use(ensemble: &ZkEnsemble, observed: &Observed) -> Vec<TransitionStage> {
-    let completed = ensemble.status.as_ref().and_then(|status| status.rollout.last_completed.as_deref());
-    let completed = completed.map(Revision::recorded);
+fn in_use(ensemble: &Ensemble, observed: &Observed) -> Vec<TransitionStage> {
     let members = observed.members.values().map(|member| &member.revision);
-    stages(members.chain(&completed)).collect()
+    stages(members.chain(&ensemble.memory.rollout.completed)).collect()
 }
 
 /// The stages of `revisions`. A member whose pod is gone has an empty revision until its next pod exists, and does not count.

@@ -10,12 +10,11 @@
 //! A *release* is the operator's part of a template, and a *revision* identifies the whole template. A *stage* says how far a
 //! change of TLS or of session passwords is, which takes several rollouts.
 
-use zk_crd::ZkEnsemble;
-
 use super::observed::Observed;
 use super::stage_progress;
+use crate::planner_memory::Ensemble;
+use crate::revision::Revision;
 use crate::template::release::Release;
-use crate::template::revision::Revision;
 use crate::template::transition::TransitionStage;
 
 /// How far an ensemble is on the way to the template of this operator.
@@ -34,7 +33,7 @@ pub enum Upgrade {
 
 /// How far `ensemble` is.
 #[must_use]
-pub fn upgrade(ensemble: &ZkEnsemble, observed: &Observed) -> Upgrade {
+pub fn upgrade(ensemble: &Ensemble, observed: &Observed) -> Upgrade {
     // Both revisions are for the stage to which the members are brought now, so only the release can make them differ.
     // `observed.release` is that of this operator.
     let stage = stage_progress::next(ensemble, observed);
@@ -52,50 +51,45 @@ pub fn upgrade(ensemble: &ZkEnsemble, observed: &Observed) -> Upgrade {
 
 /// Whether `spec.image` or `spec.version` keeps the members on their image under the `new` release. `spec.version` pins only the
 /// tag. If the repository changes, the members move, because the old one may go away.
-fn is_pinned(ensemble: &ZkEnsemble, new: &Release) -> bool {
+fn is_pinned(ensemble: &Ensemble, new: &Release) -> bool {
     let spec = &ensemble.spec;
     spec.is_pinned()
         && completed_release(ensemble).is_some_and(|old| old.image.of(spec) == new.image.of(spec))
 }
 
 /// The release of the last template that all members ran.
-fn completed_release(ensemble: &ZkEnsemble) -> Option<Release> {
-    ensemble.status.as_ref()?.rollout.last_completed_release.as_deref().map(Release::recorded)
+fn completed_release(ensemble: &Ensemble) -> Option<Release> {
+    ensemble.memory.rollout.completed_release.as_deref().map(Release::recorded)
 }
 
 /// Whether the last status shows an upgrade that began and is not complete.
 #[must_use]
-pub fn was_upgrading(ensemble: &ZkEnsemble) -> bool {
-    let Some(rollout) = ensemble.status.as_ref().map(|status| &status.rollout) else { return false };
+pub fn was_upgrading(ensemble: &Ensemble) -> bool {
+    let rollout = &ensemble.memory.rollout;
     // `rollout.revision` was the target of the last reconcile. If the resource still asks for the kept template and the target
     // was another one, only a new release can be the cause.
-    let stage = TransitionStage::of(&Revision::recorded(&rollout.revision));
-    kept(ensemble, stage).is_some_and(|kept| kept.as_str() != rollout.revision)
+    let stage = TransitionStage::of(&rollout.revision);
+    kept(ensemble, stage).is_some_and(|kept| kept != rollout.revision)
 }
 
 /// The revision that members should have at `stage`.
-pub(crate) fn target(ensemble: &ZkEnsemble, observed: &Observed, stage: TransitionStage) -> Revision {
+pub(crate) fn target(ensemble: &Ensemble, observed: &Observed, stage: TransitionStage) -> Revision {
     let held = observed.upgrade_delay.as_ref().and_then(|_| kept(ensemble, stage));
     held.unwrap_or_else(|| Revision::by(&observed.release, ensemble, stage))
 }
 
 /// The last revision that all members ran, if the resource still asks for that template.
-fn kept(ensemble: &ZkEnsemble, stage: TransitionStage) -> Option<Revision> {
-    let rollout = &ensemble.status.as_ref()?.rollout;
+fn kept(ensemble: &Ensemble, stage: TransitionStage) -> Option<Revision> {
+    let rollout = &ensemble.memory.rollout;
     // The revision that the old release gives the present resource. It equals the recorded one only if neither the resource's
     // part of the template nor the stage has changed.
     let kept = Revision::by(&completed_release(ensemble)?, ensemble, stage);
-    (rollout.last_completed.as_deref() == Some(kept.as_str())).then_some(kept)
+    (rollout.completed.as_ref() == Some(&kept)).then_some(kept)
 }
 
-/// The operator's release for `revision`, which all members run, for the status. If this operator would render another revision,
-/// the members have kept an earlier operator's template, and `before`, the release in the last status, still applies.
-pub(crate) fn release_of(
-    ensemble: &ZkEnsemble,
-    observed: &Observed,
-    revision: &Revision,
-    before: Option<&str>,
-) -> Option<String> {
+/// The operator's release for `revision`, which all members run. If this operator would render another revision, the members have
+/// kept an earlier operator's template, and the remembered release still applies.
+pub(crate) fn release_of(ensemble: &Ensemble, observed: &Observed, revision: &Revision) -> Option<Release> {
     let own = *revision == Revision::by(&observed.release, ensemble, TransitionStage::of(revision));
-    if own { Some(observed.release.to_string()) } else { before.map(str::to_owned) }
+    if own { Some(observed.release.clone()) } else { completed_release(ensemble) }
 }

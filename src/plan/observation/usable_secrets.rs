@@ -3,17 +3,18 @@
 //! For a Secret that the user provides, the operator checks here only that it exists. For one that it requests from cert-manager,
 //! `Observed::certificates` also says what is in it.
 
-use zk_crd::{ClientAuth, Reason, ZkEnsemble};
+use zk_crd::{ClientAuth, Reason};
 
 use super::observed::Observed;
 use crate::membership::MemberId;
+use crate::planner_memory::Ensemble;
 use crate::template::certificates::{member_service, members_wildcard};
 use crate::template::secrets::{self, AUTHORITY, client_tls};
 use crate::template::transition::TransitionStage;
 
 impl Observed {
     /// Why no member can start with `secret`.
-    fn unusable_secret(&self, ensemble: &ZkEnsemble, secret: &str) -> Option<(Reason, String)> {
+    fn unusable_secret(&self, ensemble: &Ensemble, secret: &str) -> Option<(Reason, String)> {
         let is_missing = self.missing_secrets.iter().any(|missing| missing == secret);
         let Some(certificate) = self.certificates.get(secret) else {
             if is_missing {
@@ -37,7 +38,7 @@ impl Observed {
     }
 
     /// Why no member can start with one of the Secrets that members need now, or at a later stage of a change of TLS.
-    pub(crate) fn any_unusable_secret(&self, ensemble: &ZkEnsemble) -> Option<(Reason, String)> {
+    pub(crate) fn any_unusable_secret(&self, ensemble: &Ensemble) -> Option<(Reason, String)> {
         self.missing_secrets
             .iter()
             .chain(self.certificates.keys())
@@ -47,7 +48,7 @@ impl Observed {
     /// Why no member can start at `stage`, which says how far a change of TLS is, and so which Secrets members need.
     pub(crate) fn secrets_obstacle(
         &self,
-        ensemble: &ZkEnsemble,
+        ensemble: &Ensemble,
         stage: TransitionStage,
     ) -> Option<(Reason, String)> {
         // These are the Secrets that the resource names for TLS and authentication, whoever writes them.
@@ -57,7 +58,7 @@ impl Observed {
 
     /// Why the new member `id` has to wait for a certificate. A pod reads the Secret at once when it starts, but sees a
     /// later change only after a minute.
-    pub(crate) fn certificate_obstacle(&self, ensemble: &ZkEnsemble, id: MemberId) -> Option<String> {
+    pub(crate) fn certificate_obstacle(&self, ensemble: &Ensemble, id: MemberId) -> Option<String> {
         for secret in self.certificates.keys() {
             if let Some((_, why)) = self.unusable_secret(ensemble, secret) {
                 return Some(why);
@@ -87,7 +88,7 @@ impl Observed {
 }
 
 /// Whether members verify clients or each other with the `ca.crt` of `secret`.
-fn needs_authority(ensemble: &ZkEnsemble, secret: &str) -> bool {
+fn needs_authority(ensemble: &Ensemble, secret: &str) -> bool {
     let verifies_clients = client_tls(ensemble)
         .is_some_and(|tls| tls.secret_name == secret && tls.client_auth != ClientAuth::None);
     // Members always verify each other. While a user removes TLS between them, they still need the Secret that the resource no

@@ -27,7 +27,8 @@ use super::too_old::TooOld;
 use super::{stage_progress, upgrade};
 use crate::layout::Names;
 use crate::membership::{MemberId, Membership};
-use crate::template::revision::Revision;
+use crate::planner_memory::Ensemble;
+use crate::revision::Revision;
 use crate::template::transition::TransitionStage;
 
 /// Which member leads, according to the voters of the configuration that answered.
@@ -132,14 +133,14 @@ pub struct EnsembleView<'a> {
 impl<'a> EnsembleView<'a> {
     /// Combines `observed` with what `ensemble` asks for.
     #[must_use]
-    pub fn new(ensemble: &ZkEnsemble, observed: &'a Observed) -> Self {
+    pub fn new(ensemble: &Ensemble, observed: &'a Observed) -> Self {
         let membership = committed(ensemble, observed);
         let mut view = Self {
             names: observed.layout.names(ensemble.name()),
             // A change such as that to TLS takes several rollouts, and `stage_progress::next` says which one is due. After an
             // upgrade of the operator, `upgrade::target` keeps the earlier template until it is this ensemble's turn.
             target: upgrade::target(ensemble, observed, stage_progress::next(ensemble, observed)),
-            completed: completed(ensemble),
+            completed: ensemble.memory.rollout.completed.clone(),
             leadership: leadership(&membership, observed),
             too_small: TooSmall::find(ensemble, observed),
             membership,
@@ -223,9 +224,8 @@ impl<'a> EnsembleView<'a> {
         self.voters().filter(|member| member.health == MemberHealth::Joined).map(|member| member.id).collect()
     }
 
-    fn joined_revisions(&self, ensemble: &ZkEnsemble) -> BTreeSet<Revision> {
-        let recorded = ensemble.status.iter().flat_map(|status| &status.rollout.joined_revisions);
-        let mut joined: BTreeSet<Revision> = recorded.map(|text| Revision::recorded(text)).collect();
+    fn joined_revisions(&self, ensemble: &Ensemble) -> BTreeSet<Revision> {
+        let mut joined = ensemble.memory.rollout.joined.clone();
 
         for member in &self.members {
             // A member that follows a leader has joined, even if the operator cannot reach that leader.
@@ -558,11 +558,12 @@ impl<'a> MemberView<'a> {
 
 /// The newest committed configuration. Members report only committed configurations, and versions only grow, so the
 /// highest version counts, whichever member reports it. While no member answers, the recorded configuration is used.
-fn committed(ensemble: &ZkEnsemble, observed: &Observed) -> Membership {
+fn committed(ensemble: &Ensemble, observed: &Observed) -> Membership {
     // The adapter records the configuration outside the status, from the time when the ensemble has begun. `published` is the
     // copy in the last status, which takes the place of that record if a user has deleted it.
     let Some(recorded) = &observed.membership else { return first_members(ensemble, observed) };
-    let published = Membership::published(ensemble).filter(|published| published.version > recorded.version);
+    let published =
+        ensemble.memory.configuration.clone().filter(|published| published.version > recorded.version);
     let recorded = published.unwrap_or_else(|| recorded.clone());
     let answers = observed.members.iter().filter_map(|(id, member)| Membership::told(answer(*id, member)?));
     // A configuration is `plausible` if this operator could have assigned all of its ids. Those of another ensemble rarely pass.
@@ -596,10 +597,6 @@ fn answer(id: MemberId, member: &ObservedMember) -> Option<&ServerStatus> {
             None
         }
     }
-}
-
-fn completed(ensemble: &ZkEnsemble) -> Option<Revision> {
-    ensemble.status.as_ref()?.rollout.last_completed.as_deref().map(Revision::recorded)
 }
 
 fn leadership<'a>(membership: &Membership, observed: &'a Observed) -> Leadership<'a> {

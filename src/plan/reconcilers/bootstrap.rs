@@ -14,7 +14,7 @@
 use std::collections::BTreeSet;
 
 use k8s_openapi::jiff::Timestamp;
-use zk_crd::{ConditionType, ZkEnsemble};
+use zk_crd::ZkEnsemble;
 use zk_member_api::{MemberData, Zxid};
 
 use super::requests::survivor;
@@ -22,6 +22,7 @@ use crate::layout::Layout;
 use crate::membership::{MemberId, Membership};
 use crate::observation::observed::{Observed, Volume};
 use crate::observation::view::{EnsembleView, MemberHealth, MemberView};
+use crate::planner_memory::Ensemble;
 use crate::step::Step;
 use crate::template::objects::{DATA_CLAIM, LOG_CLAIM};
 
@@ -35,7 +36,7 @@ const BINDING_SECONDS: i64 = 30;
 
 /// An ensemble that has not begun.
 pub(crate) struct Bootstrap<'a> {
-    pub(crate) ensemble: &'a ZkEnsemble,
+    pub(crate) ensemble: &'a Ensemble,
     pub(crate) view: &'a EnsembleView<'a>,
     pub(crate) observed: &'a Observed,
     pub(crate) now: Timestamp,
@@ -321,12 +322,11 @@ impl Bootstrap<'_> {
 ///
 /// A restored ensemble whose resource lost its status looks the same. So the message never advises a deletion.
 pub(crate) fn nothing_restored(
-    ensemble: &ZkEnsemble,
+    ensemble: &Ensemble,
     view: &EnsembleView<'_>,
     observed: &Observed,
 ) -> Option<String> {
-    let ran = observed.first_members.is_some()
-        || ensemble.status.as_ref().is_some_and(|status| status.restore.is_some());
+    let ran = observed.first_members.is_some() || ensemble.memory.restore.is_some();
     // Once the ensemble has begun, each member counts, whether it answers or not.
     let has_old_data = |member: &&MemberView<'_>| observed.membership.is_some() || member.data.has_history();
     let holders: Vec<MemberId> = view.all().filter(has_old_data).map(|member| member.id).collect();
@@ -348,16 +348,13 @@ pub(crate) fn nothing_restored(
 
 /// Whether the old data that a restore has found keeps the ensemble from being ready. None if it has found none.
 ///
-/// The answer is given once, and the status keeps it. A status that names the old data and has no answer is that of an ensemble
-/// which was ready with this data. Its restore may well have run, for an earlier resource, so it stays ready.
+/// The answer is given once, and then remembered.
 pub(crate) fn restore_skipped(
-    ensemble: &ZkEnsemble,
+    ensemble: &Ensemble,
     view: &EnsembleView<'_>,
     observed: &Observed,
 ) -> Option<bool> {
     nothing_restored(ensemble, view, observed)?;
 
-    let Some(before) = &ensemble.status else { return Some(true) };
-    let is_news = !before.is_false(ConditionType::Restored);
-    Some(before.restore_skipped.unwrap_or(is_news))
+    Some(ensemble.memory.restore_skipped.unwrap_or(true))
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use k8s_openapi::jiff::Timestamp;
-use zk_crd::{RequestKind, RequestState, RequestStatus, ZkEnsemble};
+use zk_crd::{RequestKind, RequestState, RequestStatus};
 
 use super::rollout_state::Rollout;
 use crate::membership::MemberId;
@@ -11,12 +11,13 @@ use crate::observation::consistency::Consistency;
 use crate::observation::history::MemberFault;
 use crate::observation::observed::Observed;
 use crate::observation::view::{EnsembleView, MemberView};
+use crate::planner_memory::Ensemble;
 
 /// The input of every decision in one reconcile.
 #[derive(Clone, Copy)]
 pub(crate) struct ReconcileContext<'a> {
-    /// The resource: what the user wants, and the status of the last reconcile.
-    pub(crate) ensemble: &'a ZkEnsemble,
+    /// The resource: what the user wants, and what the planner remembers.
+    pub(crate) ensemble: &'a Ensemble,
     /// What the adapter saw. That is the code around the planner that talks to Kubernetes, or runs local processes.
     pub(crate) observed: &'a Observed,
     /// Who leads, and the health of each member.
@@ -106,7 +107,7 @@ impl<'a> ReconcileContext<'a> {
 
     /// The row of the request `name`, which a user made by annotation, in the last status, if its value is still `value`.
     pub(crate) fn request(&self, name: RequestKind, value: &str) -> Option<&'a RequestStatus> {
-        let requests = &self.ensemble.status.as_ref()?.requests;
+        let requests = &self.ensemble.memory.requests;
         requests.iter().find(|request| request.name == name && request.value == value)
     }
 }

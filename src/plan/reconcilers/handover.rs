@@ -14,11 +14,12 @@
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
-use zk_crd::{HandoverStatus, ZkEnsemble};
+use zk_crd::HandoverStatus;
 
 use super::context::ReconcileContext;
 use super::outcome::ReconcileOutcome;
 use crate::membership::MemberId;
+use crate::planner_memory::Ensemble;
 use crate::step::Step;
 
 /// Seconds that one attempt gets to take effect. That is longer than an election takes.
@@ -43,7 +44,7 @@ pub(crate) enum Handover {
 
 /// Asks `leader` to hand over to `successor` because of `reason`, unless it was asked too recently.
 pub(crate) fn hand_over(
-    ensemble: &ZkEnsemble,
+    ensemble: &Ensemble,
     leader: MemberId,
     successor: MemberId,
     reason: &str,
@@ -65,19 +66,19 @@ pub(crate) fn hand_over(
 }
 
 /// The attempts in the last status, if they were addressed to `leader`.
-fn attempts_of(ensemble: &ZkEnsemble, leader: MemberId) -> Option<&HandoverStatus> {
-    ensemble.status.as_ref()?.handover.as_ref().filter(|attempts| attempts.member == leader.0)
+fn attempts_of(ensemble: &Ensemble, leader: MemberId) -> Option<&HandoverStatus> {
+    ensemble.memory.handover.as_ref().filter(|attempts| attempts.member == leader.0)
 }
 
-fn backoff_seconds(ensemble: &ZkEnsemble) -> i64 {
-    let configuration = ensemble.status.as_ref().and_then(|status| status.configuration.as_ref());
+fn backoff_seconds(ensemble: &Ensemble) -> i64 {
+    let configuration = ensemble.memory.configuration.as_ref();
     let has_even_voters = configuration.is_some_and(|configuration| configuration.voters.len() % 2 == 0);
     if has_even_voters { BACKOFF_SECONDS_IF_EVEN } else { BACKOFF_SECONDS }
 }
 
 /// The attempts to record in the status after `steps`.
 pub(crate) fn remember(
-    ensemble: &ZkEnsemble,
+    ensemble: &Ensemble,
     leader: Option<MemberId>,
     steps: &[Step],
     now: Timestamp,
@@ -85,7 +86,7 @@ pub(crate) fn remember(
     // The count ends when another member leads. It outlasts an election, which the same member may win again.
     let earlier = match leader {
         Some(leader) => attempts_of(ensemble, leader),
-        None => ensemble.status.as_ref().and_then(|status| status.handover.as_ref()),
+        None => ensemble.memory.handover.as_ref(),
     };
 
     let asked = steps.iter().find_map(|step| match step {

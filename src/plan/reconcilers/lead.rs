@@ -8,7 +8,7 @@
 //! A request is an annotation with a member and a time. In a *handover*, the leader resigns so that a chosen voter wins the next
 //! election. A voter has *settled* if it has been in sync for `spec.rollout.settleSeconds`.
 
-use zk_crd::{ConditionExt as _, ConditionType, LEAD, RequestKind, RequestState};
+use zk_crd::{LEAD, RequestKind, RequestState};
 use zk_member_api::MemberData;
 
 use super::context::ReconcileContext;
@@ -73,11 +73,7 @@ fn choose_data(context: &ReconcileContext<'_>, request: &TimedRequest) -> Reconc
 
 /// A user who asked while the ensemble served did not mean to choose its data.
 fn is_made_in_outage(context: &ReconcileContext<'_>, request: &TimedRequest) -> bool {
-    let available =
-        context.ensemble.status.as_ref().and_then(|status| status.condition(ConditionType::Available));
-    available.is_some_and(|available| {
-        available.holds() == Some(false) && available.last_transition_time.0 <= request.time
-    })
+    context.ensemble.memory.reported.unavailable_since.is_some_and(|since| since <= request.time)
 }
 
 /// The state of a request for the status. None while it is open: it has not ended, is not refused, and its member does not lead.

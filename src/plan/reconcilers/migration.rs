@@ -18,7 +18,7 @@
 use std::cmp::Reverse;
 
 use k8s_openapi::jiff::Timestamp;
-use zk_crd::{OldEnsembleSpec, ZkEnsemble};
+use zk_crd::OldEnsembleSpec;
 use zk_member_api::{MemberData, Role, Zxid};
 
 use super::bootstrap::{Bootstrap, BootstrapStep};
@@ -28,12 +28,13 @@ use crate::observation::observed::Observed;
 use crate::observation::old_reports;
 use crate::observation::server_status::{ServerStatus, has_leader, is_promoted};
 use crate::observation::view::{EnsembleView, MemberHealth, MemberView};
+use crate::planner_memory::Ensemble;
 use crate::step::Step;
 use crate::template::old_servers;
 use crate::template::zoo_cfg::server_lines;
 
 struct Migration<'a> {
-    ensemble: &'a ZkEnsemble,
+    ensemble: &'a Ensemble,
     view: &'a EnsembleView<'a>,
     observed: &'a Observed,
     /// The members that answer, the one with the newest data first.
@@ -42,7 +43,7 @@ struct Migration<'a> {
 }
 
 pub(crate) fn decide(
-    ensemble: &ZkEnsemble,
+    ensemble: &Ensemble,
     spec: &OldEnsembleSpec,
     view: &EnsembleView<'_>,
     observed: &Observed,

@@ -171,7 +171,7 @@ fn has_left_its_volume(member: &MemberView<'_>) -> bool {
 }
 
 fn earlier_pod_may_run(context: &ReconcileContext<'_>, member: &MemberView<'_>) -> bool {
-    let mut lost_pods = context.ensemble.status.iter().flat_map(|status| &status.lost_pods);
+    let mut lost_pods = context.ensemble.memory.lost_pods.iter();
     // `lost_pods` are those that were deleted on nodes that did not answer. One may run unless its node is declared to be off.
     if lost_pods.any(|pod| pod.member == member.id.0) {
         return vote_bound::may_run_twice(context, member);
@@ -278,8 +278,7 @@ fn why_no_empty_voter(context: &ReconcileContext<'_>, voters: &[&MemberView<'_>]
 
 /// Voters that vote with an empty history since there last was a leader, according to their answers or the last status.
 fn begun_empty(context: &ReconcileContext<'_>) -> BTreeSet<MemberId> {
-    let recorded = context.ensemble.status.iter().flat_map(|status| &status.begun_empty);
-    let mut ids: BTreeSet<MemberId> = recorded.copied().map(MemberId).collect();
+    let mut ids = context.ensemble.memory.begun_empty.clone();
 
     for member in context.view.voters() {
         let may_vote_empty = match member.data {
@@ -300,22 +299,21 @@ fn begun_empty(context: &ReconcileContext<'_>) -> BTreeSet<MemberId> {
 
 /// The voters that the status records as having begun empty, after `steps`. Such a voter may stop answering, and must still count
 /// against the limit in `begin_empty`. A leader ends the recovery, and with it the record.
-pub(crate) fn remember(context: &ReconcileContext<'_>, steps: &[Step]) -> Vec<u64> {
+pub(crate) fn remember(context: &ReconcileContext<'_>, steps: &[Step]) -> BTreeSet<MemberId> {
     if context.view.leader().is_some() || context.observed.membership.is_none() {
-        return Vec::new();
+        return BTreeSet::new();
     }
-    let remembered = context.ensemble.status.iter().flat_map(|status| status.begun_empty.iter().copied());
     let told = steps.iter().filter_map(|step| match step {
-        Step::Initialize { member, .. } => Some(member.0),
+        Step::Initialize { member, .. } => Some(*member),
         _ => None,
     });
-    remembered.chain(told).collect::<BTreeSet<u64>>().into_iter().collect()
+    context.ensemble.memory.begun_empty.iter().copied().chain(told).collect()
 }
 
 /// The voters whose lost volumes a user has given up with a recovery, and that have no new one yet. `replace.rs` gives them one
 /// when there is a leader.
-pub(crate) fn given_up(context: &ReconcileContext<'_>) -> Vec<u64> {
-    let lost = context.view.voters().filter(|member| member.lacks_volume()).map(|member| member.id.0);
+pub(crate) fn given_up(context: &ReconcileContext<'_>) -> BTreeSet<MemberId> {
+    let lost = context.view.voters().filter(|member| member.lacks_volume()).map(|member| member.id);
     let is_requested = requests::survivor(context.ensemble, context.observed, context.now).is_some();
     if is_requested && context.view.leader().is_none() {
         return lost.collect();
@@ -323,13 +321,11 @@ pub(crate) fn given_up(context: &ReconcileContext<'_>) -> Vec<u64> {
 
     // A request that expired or was withdrawn gives up nothing. One that was carried out (`is_recovered`) still counts.
     if !is_requested && !requests::is_recovered(context.ensemble) {
-        return Vec::new();
+        return BTreeSet::new();
     }
 
     // A volume that is lost after the recovery is not part of it.
-    let recorded =
-        context.ensemble.status.as_ref().map(|status| status.given_up.as_slice()).unwrap_or_default();
-    lost.filter(|id| recorded.contains(id)).collect()
+    lost.filter(|id| context.ensemble.memory.given_up.contains(id)).collect()
 }
 
 /// The voters that have lost their data, if the others are no quorum.
@@ -469,7 +465,7 @@ pub(crate) fn newest(context: &ReconcileContext<'_>) -> Option<MemberId> {
 
 /// Whether the backups have a transaction that the voter with the newest data lacks.
 pub(crate) fn backups_are_newer(context: &ReconcileContext<'_>) -> bool {
-    let backup = context.ensemble.status.as_ref().and_then(|status| status.backup.as_ref());
+    let backup = context.ensemble.memory.backup.as_ref();
     let backed_up = backup.and_then(|backup| backup.last_zxid.as_ref()?.parse::<Zxid>().ok());
     let newest = newest(context).and_then(|id| context.view.member(id)?.server_status());
     newest.is_some_and(|status| backed_up > Some(status.zxid_logged))

@@ -32,6 +32,7 @@ use zk_crd::{ConfigKey, ZkEnsemble};
 use zk_member_api::ReloadStatus;
 
 use crate::observation::view::{EnsembleView, MemberView};
+use crate::planner_memory::Ensemble;
 use crate::template::release::Release;
 use crate::template::reloaded::Reloaded;
 use crate::template::transition::TransitionStage;
@@ -68,7 +69,7 @@ pub(crate) fn settings(ensemble: &ZkEnsemble, view: &EnsembleView<'_>) -> Reload
 /// The parameter `completed` is set if this reconcile finds the rollout to the target complete, and is then the release of the
 /// target. The hint is for the target in that case, and otherwise for the revision `view.completed` from the previous status.
 pub(crate) fn base(
-    ensemble: &ZkEnsemble,
+    ensemble: &Ensemble,
     view: &EnsembleView<'_>,
     completed: Option<&Release>,
 ) -> Option<String> {
@@ -93,8 +94,8 @@ pub(crate) fn base(
     if view.completed.as_ref() == Some(revision) { hint(ensemble).cloned() } else { None }
 }
 
-fn hint(ensemble: &ZkEnsemble) -> Option<&String> {
-    ensemble.status.as_ref()?.rollout.last_completed_base.as_ref()
+fn hint(ensemble: &Ensemble) -> Option<&String> {
+    ensemble.memory.rollout.completed_base.as_ref()
 }
 
 /// A message about the members that have yet to reload the wanted settings.
@@ -105,7 +106,7 @@ fn hint(ensemble: &ZkEnsemble) -> Option<&String> {
 ///
 /// The message also names the first member that refuses its file, even if that one has the wanted settings. Unlike in
 /// `refuses`, this only informs the user and decides nothing.
-pub(crate) fn pending(ensemble: &ZkEnsemble, view: &EnsembleView<'_>) -> Option<String> {
+pub(crate) fn pending(ensemble: &Ensemble, view: &EnsembleView<'_>) -> Option<String> {
     let wanted = reloaded(ensemble);
     let ids = view.ids(|member| match report(member) {
         Some(report) => in_force(report) != wanted,

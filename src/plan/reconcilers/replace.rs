@@ -64,7 +64,7 @@ fn overdue(context: &ReconcileContext<'_>) -> ReconcileOutcome {
     if context.view.leader().is_some()
         && let Some(id) = recovery::given_up(context).first()
     {
-        return begin(context, MemberId(*id), "a recovery gave up its volume");
+        return begin(context, *id, "a recovery gave up its volume");
     }
 
     let Some(limit) = context.ensemble.spec.replace_after_seconds() else { return ReconcileOutcome::Idle };

@@ -15,6 +15,7 @@ use zk_crd::{FENCE, RECOVER, RESYNC, RequestKind, RequestState, ZkEnsemble};
 
 use crate::membership::MemberId;
 use crate::observation::observed::Observed;
+use crate::planner_memory::Ensemble;
 use crate::template::template_hash::CLOCK_SECONDS;
 
 /// The maximum number of hours until a recovery request expires. A forgotten request must not take effect in the next
@@ -65,21 +66,17 @@ pub(crate) fn fence(ensemble: &ZkEnsemble) -> Result<BTreeSet<MemberId>, String>
 }
 
 /// The member to resync, if the annotation names one.
-pub(crate) fn resync(ensemble: &ZkEnsemble, now: Timestamp) -> Option<Result<TimedRequest, String>> {
+pub(crate) fn resync(ensemble: &Ensemble, now: Timestamp) -> Option<Result<TimedRequest, String>> {
     timed(ensemble, RESYNC, now)
 }
 
 /// The request in the annotation `key`, or why it is void. None without the annotation.
-pub(crate) fn timed(
-    ensemble: &ZkEnsemble,
-    key: &str,
-    now: Timestamp,
-) -> Option<Result<TimedRequest, String>> {
+pub(crate) fn timed(ensemble: &Ensemble, key: &str, now: Timestamp) -> Option<Result<TimedRequest, String>> {
     let value = ensemble.annotation(key)?;
     Some(read_timed(ensemble, key, value, now))
 }
 
-fn read_timed(ensemble: &ZkEnsemble, key: &str, value: &str, now: Timestamp) -> Result<TimedRequest, String> {
+fn read_timed(ensemble: &Ensemble, key: &str, value: &str, now: Timestamp) -> Result<TimedRequest, String> {
     let Some((member, time)) = parse_id_at_time(value) else {
         return Err(format!("{value:?} is not ID@TIME such as 2@2027-01-31T12:00:00Z"));
     };
@@ -89,7 +86,7 @@ fn read_timed(ensemble: &ZkEnsemble, key: &str, value: &str, now: Timestamp) -> 
     // refused, because its row has the reason for that.
     let last = last_value(ensemble, key);
     let is_last = last == Some(value);
-    let mut rows = ensemble.status.iter().flat_map(|status| &status.requests);
+    let mut rows = ensemble.memory.requests.iter();
     if rows.any(|row| {
         row.name.is_in(key) && row.value == value && (row.state != RequestState::Refused || is_last)
     }) {
@@ -114,13 +111,13 @@ fn read_timed(ensemble: &ZkEnsemble, key: &str, value: &str, now: Timestamp) -> 
 }
 
 /// The last value of the annotation `key` that the operator has acted on.
-fn last_value<'a>(ensemble: &'a ZkEnsemble, key: &str) -> Option<&'a str> {
-    ensemble.status.as_ref()?.last_requests.get(key).map(String::as_str)
+fn last_value<'a>(ensemble: &'a Ensemble, key: &str) -> Option<&'a str> {
+    ensemble.memory.last_requests.get(key).map(String::as_str)
 }
 
 /// The request for a recovery, or why it is void. None without the annotation, after that recovery, and for an inherited request.
 pub(crate) fn recover(
-    ensemble: &ZkEnsemble,
+    ensemble: &Ensemble,
     observed: &Observed,
     now: Timestamp,
 ) -> Option<Result<RecoverRequest, String>> {
@@ -152,18 +149,18 @@ pub(crate) fn recover(
 }
 
 /// Whether the request for a recovery is done. It must not give up writes again in the next outage.
-pub(crate) fn is_recovered(ensemble: &ZkEnsemble) -> bool {
+pub(crate) fn is_recovered(ensemble: &Ensemble) -> bool {
     let Some(value) = ensemble.annotation(RECOVER) else { return false };
     if last_value(ensemble, RECOVER) == Some(value) {
         return true;
     }
 
-    let mut rows = ensemble.status.iter().flat_map(|status| &status.requests);
+    let mut rows = ensemble.memory.requests.iter();
     rows.any(|row| row.name == RequestKind::Recover && row.state == RequestState::Done && row.value == value)
 }
 
 /// The member whose data to keep, if there is a valid recovery request.
-pub(crate) fn survivor(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) -> Option<MemberId> {
+pub(crate) fn survivor(ensemble: &Ensemble, observed: &Observed, now: Timestamp) -> Option<MemberId> {
     Some(recover(ensemble, observed, now)?.ok()?.survivor)
 }
 

@@ -73,7 +73,7 @@
 use std::cmp::Reverse;
 
 use k8s_openapi::jiff::Timestamp;
-use zk_crd::{APPROVE, PAUSE, Phase, Reason, ZkEnsemble};
+use zk_crd::{APPROVE, PAUSE, Phase, Reason};
 use zk_member_api::Role;
 
 use super::bootstrap::Bootstrap;
@@ -85,8 +85,9 @@ use super::{migration, sessions};
 use crate::membership::MemberId;
 use crate::observation::observed::{Observed, Process};
 use crate::observation::view::{EnsembleView, Leadership, MemberHealth, MemberView};
+use crate::planner_memory::Ensemble;
+use crate::revision::Revision;
 use crate::step::Step;
-use crate::template::revision::Revision;
 use crate::template::transition::TransitionStage;
 
 /// Members that run restart in this order, from the one that the ensemble needs least to the leader.
@@ -182,7 +183,7 @@ struct RestartRank {
 
 /// Decides the next step of the rollout, or what it waits for.
 pub(crate) fn decide(
-    ensemble: &ZkEnsemble,
+    ensemble: &Ensemble,
     view: &EnsembleView<'_>,
     observed: &Observed,
     now: Timestamp,
@@ -196,7 +197,7 @@ pub(crate) fn decide(
 /// The revision from which a `Missing` or new member is created. Here and in `SubReconciler::LostMembers`, "lost" means that the
 /// pod or process is gone and can be created again. It does not mean `MemberHealth::Lost`.
 pub(crate) fn revision_for_lost<'a>(
-    ensemble: &'a ZkEnsemble,
+    ensemble: &'a Ensemble,
     view: &'a EnsembleView<'a>,
     observed: &'a Observed,
     now: Timestamp,
@@ -228,7 +229,7 @@ impl From<Stall> for Rollout {
 
 /// The input of the rollout's decisions in one reconcile.
 struct RolloutPlanner<'a> {
-    ensemble: &'a ZkEnsemble,
+    ensemble: &'a Ensemble,
     view: &'a EnsembleView<'a>,
     observed: &'a Observed,
     now: Timestamp,
@@ -714,15 +715,14 @@ impl<'a> RolloutPlanner<'a> {
     /// repeated a restart. A pause and the wait for a user's approval do not count. Only the phase and the message change, so
     /// unlike after [`Self::stall`], the rollout takes its next step as soon as it can.
     fn stall_if_overdue(&self, rollout: Rollout) -> Rollout {
-        let Some(status) = &self.ensemble.status else { return rollout };
-        let before = &status.rollout;
-        let Some(progressed_at) = &before.progressed_at else { return rollout };
-        if before.revision != self.view.target.as_str() || !self.has_outdated_members() {
+        let before = &self.ensemble.memory.rollout;
+        let Some(progressed_at) = before.progressed_at else { return rollout };
+        if before.revision != self.view.target || !self.has_outdated_members() {
             return rollout;
         }
 
         let deadline = self.deadline_seconds();
-        let is_overdue = self.now.duration_since(progressed_at.0).as_secs() > deadline;
+        let is_overdue = self.now.duration_since(progressed_at).as_secs() > deadline;
         // `retries` is true for a restart that follows a status in the phase `Progressing` or `Stalled`. The platform may refuse
         // a restart again and again, so the step alone is no progress.
         let is_waiting = rollout.phase == Phase::Waiting || rollout.retries(before);
@@ -756,9 +756,8 @@ impl<'a> RolloutPlanner<'a> {
 
     /// Whether the rollout to the target revision was completed once, according to the last status.
     fn was_completed(&self) -> bool {
-        self.ensemble.status.as_ref().is_some_and(|status| {
-            status.rollout.revision == self.view.target.as_str() && status.rollout.completed_at.is_some()
-        })
+        let before = &self.ensemble.memory.rollout;
+        before.revision == self.view.target && before.completed_at.is_some()
     }
 
     fn is_leaderless_for_long(&self) -> bool {

@@ -5,11 +5,12 @@
 //! of the ensemble, the start of members that are down, or the rolling restart proper. If a sub-reconciler with a higher priority
 //! acts, the rollout yields to it.
 
-use zk_crd::{Phase, Reason, RolloutStatus};
+use zk_crd::{Phase, Reason};
 
 use super::outcome::{ReconcileOutcome, SubReconciler};
 use crate::layout::Names;
 use crate::membership::MemberId;
+use crate::planner_memory::RolloutMemory;
 use crate::step::Step;
 
 /// The decision about the rollout.
@@ -75,11 +76,11 @@ impl Rollout {
     /// Whether the rollout restarts a member right after another step or a stall. The platform may refuse a restart again and
     /// again, so such a step is no progress until the member has the new revision.
     ///
-    /// `before` is the status of the last reconcile. A rollout *stalls* if it makes no progress for `progressDeadlineSeconds`,
+    /// `before` is from the last reconcile. A rollout *stalls* if it makes no progress for `progressDeadlineSeconds`,
     /// and retries must not reset that time.
-    pub(crate) fn retries(&self, before: &RolloutStatus) -> bool {
+    pub(crate) fn retries(&self, before: &RolloutMemory) -> bool {
         let restarts = matches!(self.steps.first(), Some(Step::Restart { .. }));
-        restarts && (before.phase == Phase::Progressing || before.phase == Phase::Stalled)
+        restarts && matches!(before.phase, Some(Phase::Progressing | Phase::Stalled))
     }
 
     /// Withdraws the steps if `acting` is another sub-reconciler, and tells the user what comes first.

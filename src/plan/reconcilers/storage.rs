@@ -13,7 +13,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use zk_crd::{FileSystemStatus, MemberStatus, Phase, Quantity, VolumesStatus, in_words};
+use zk_crd::{FileSystemStatus, Phase, Quantity, VolumesStatus, in_words};
 use zk_member_api::DiskState;
 
 use super::context::ReconcileContext;
@@ -44,14 +44,9 @@ pub(crate) fn maintenance(context: &ReconcileContext<'_>) -> Vec<Step> {
     grow.chain(context.view.all().filter_map(|member| purge(context, member))).collect()
 }
 
-/// The member's row of the last status.
-fn row<'a>(context: &ReconcileContext<'a>, id: MemberId) -> Option<&'a MemberStatus> {
-    context.ensemble.status.as_ref()?.members.iter().find(|row| row.id == id.0)
-}
-
 fn purge(context: &ReconcileContext<'_>, member: &MemberView<'_>) -> Option<Step> {
-    let last = row(context, member.id).and_then(|row| row.purged_at.as_ref());
-    let is_due = last.is_none_or(|last| context.now.duration_since(last.0).as_secs() >= PURGE_SECONDS);
+    let last = context.ensemble.memory.member(member.id).purged_at;
+    let is_due = last.is_none_or(|last| context.now.duration_since(last).as_secs() >= PURGE_SECONDS);
     if !member.is_short_of_disk() || !is_due {
         return None;
     }
@@ -72,7 +67,7 @@ pub(crate) fn file_system(
 ) -> Option<FileSystemStatus> {
     let volume = context.observed.volumes.get(&member.id).filter(|volume| volume.capacity > 0)?;
     let told = member.server_status().map(|status| status.disk_total_bytes);
-    Some(match (row(context, member.id).and_then(|row| row.file_system), told) {
+    Some(match (context.ensemble.memory.member(member.id).file_system, told) {
         (Some(before), Some(bytes)) if bytes != before.bytes => {
             // A file system grows before its PVC shows the new capacity.
             let volume_bytes = if bytes > volume.capacity { volume.requested } else { volume.capacity };
@@ -87,7 +82,7 @@ pub(crate) fn file_system(
 fn used_percent(context: &ReconcileContext<'_>, id: MemberId) -> Option<u64> {
     let member = context.view.member_or_non_member(id)?;
     let reported = member.server_status().and_then(ServerStatus::disk_used_percent);
-    let percent = reported.or_else(|| row(context, id)?.disk.as_ref()?.strip_suffix('%')?.parse().ok())?;
+    let percent = reported.or(context.ensemble.memory.member(id).disk_percent)?;
 
     // The last reading may be from before the volume grew: 90 % of 10 GiB are 45 % of 20 GiB.
     let bytes_at_reading = file_system(context, member)?.volume_bytes;

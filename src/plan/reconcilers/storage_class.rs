@@ -29,7 +29,7 @@ fn wanted(context: &ReconcileContext<'_>) -> Classes {
 /// Whether the spec names other classes than the last status, or an earlier change is not finished.
 fn is_changing(context: &ReconcileContext<'_>) -> bool {
     let wanted = wanted(context);
-    let before = context.ensemble.status.as_ref().and_then(|status| status.storage_classes.as_ref());
+    let before = context.ensemble.memory.storage_classes.as_ref();
     before.is_some_and(|before| before.changing || before.data != wanted.data || before.log != wanted.log)
 }
 
@@ -58,8 +58,7 @@ fn has_other_class(volume: Option<&Volume>, wanted: Option<&str>) -> bool {
 /// volumes.
 pub(crate) fn remember(context: &ReconcileContext<'_>) -> Option<StorageClassesStatus> {
     let observed = context.observed;
-    let was_recorded =
-        context.ensemble.status.as_ref().is_some_and(|status| status.storage_classes.is_some());
+    let was_recorded = context.ensemble.memory.storage_classes.is_some();
     if !was_recorded && observed.volumes.is_empty() {
         return None;
     }

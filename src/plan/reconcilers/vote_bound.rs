@@ -80,7 +80,7 @@ fn has_new_volume(status: &ServerStatus) -> bool {
 /// The bound in the last status, if it is for the present process of the member.
 fn recorded<'a>(context: &ReconcileContext<'a>, member: &MemberView<'_>) -> Option<&'a VoteBound> {
     let pod = member.observed?;
-    let bounds = &context.ensemble.status.as_ref()?.vote_bounds;
+    let bounds = &context.ensemble.memory.vote_bounds;
     bounds
         .iter()
         .find(|bound| bound.member == member.id.0 && bound.uid == pod.uid && bound.restarts == pod.restarts)
@@ -108,6 +108,6 @@ fn leaders_log_end(context: &ReconcileContext<'_>, member: &MemberView<'_>) -> O
 /// Whether an earlier pod of the member is on a node that does not answer. That pod may still acknowledge transactions.
 /// It has ended for certain only if a user or the cloud has declared its node to be off (`nodes_off`).
 pub(super) fn may_run_twice(context: &ReconcileContext<'_>, member: &MemberView<'_>) -> bool {
-    let mut lost_pods = context.ensemble.status.iter().flat_map(|status| &status.lost_pods);
+    let mut lost_pods = context.ensemble.memory.lost_pods.iter();
     lost_pods.any(|pod| pod.member == member.id.0 && !context.observed.nodes_off.contains(&pod.node))
 }

@@ -7,9 +7,8 @@
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
-use zk_crd::{BackupSpec, BackupStatus, ConditionType, Reason, ZkEnsembleStatus};
+use zk_crd::{BackupSpec, BackupStatus, Reason};
 
-use super::adapter;
 use super::finding::{Fault, Verdict};
 use crate::agent::AgentReport;
 
@@ -96,25 +95,12 @@ fn retention_explains_start(spec: &BackupSpec, found: &BackupStatus) -> bool {
     first.0.as_second() <= last.0.as_second() - window.as_secs().cast_signed() + SLACK_SECONDS
 }
 
-/// Sets the condition `BackupHealthy`, and lists the problem if there is one. `report` is an error, with the reason, if the agent
-/// has given no report. `age` is that of the agent's pod, in seconds. `before` is the last published status.
-pub fn set_health(
-    status: &mut ZkEnsembleStatus,
+/// Whether the backups are healthy or pending, or else their fault. `age` is that of the agent's pod, in seconds.
+pub(super) fn verdict(
     report: Result<&AgentReport, &str>,
     age: i64,
-    before: Option<&ZkEnsembleStatus>,
-    now: Timestamp,
-) {
-    match verdict(report, age, status.backup.get_or_insert_default()) {
-        Ok(Verdict { holds, reason, message }) => {
-            status.set(ConditionType::BackupHealthy, (holds, reason, &message), before, Time(now));
-        }
-        Err(fault) => adapter::report(status, fault.reason, &fault.message, before, now),
-    }
-}
-
-/// Whether the backups are healthy or pending, or else their fault.
-fn verdict(report: Result<&AgentReport, &str>, age: i64, status: &BackupStatus) -> Result<Verdict, Fault> {
+    status: &BackupStatus,
+) -> Result<Verdict, Fault> {
     let report = match report {
         Ok(report) => report,
         Err(why) => return Ok(Verdict::unknown(Reason::BackupPending, why)),
@@ -178,7 +164,6 @@ fn fault(report: &AgentReport, status: &BackupStatus) -> Option<Fault> {
 
 #[cfg(test)]
 mod tests {
-    use zk_crd::ConditionExt as _;
 
     use super::*;
 
@@ -203,15 +188,12 @@ mod tests {
         AgentReport { backup: Some(backup), settled: true, ..AgentReport::default() }
     }
 
-    /// The value and the reason of the condition. It is false exactly if a problem has that reason.
+    /// The value and the reason of the condition.
     fn health(report: &AgentReport, age: i64) -> (Option<bool>, Reason) {
-        let mut status = ZkEnsembleStatus { backup: report.backup.clone(), ..ZkEnsembleStatus::default() };
-        set_health(&mut status, Ok(report), age, None, Timestamp::UNIX_EPOCH);
-
-        let condition = status.condition(ConditionType::BackupHealthy).expect("a condition");
-        let listed: Vec<_> = status.problems.iter().map(|problem| &problem.reason).collect();
-        assert_eq!(listed, Vec::from_iter((condition.holds() == Some(false)).then_some(&condition.reason)));
-        (condition.holds(), Reason::parse(&condition.reason).expect("a known reason"))
+        match verdict(Ok(report), age, &report.backup.clone().unwrap_or_default()) {
+            Ok(verdict) => (verdict.holds, verdict.reason),
+            Err(fault) => (Some(false), fault.reason),
+        }
     }
 
     /// Fault: an agent that started on an emptied store began anew, and nothing reported the loss of all backups.

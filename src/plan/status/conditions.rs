@@ -5,9 +5,7 @@
 //!
 //! Most conditions report one check. `Ready` and `Degraded` are summaries: each names the first of several causes.
 //!
-//! The new status begins without conditions. So one that gets no verdict here is absent, unless later code sets it: `Stalled` and
-//! the conditions of a migration (`status/mod.rs`), or the *adapter*, which is the code that calls the planner and talks to
-//! Kubernetes.
+//! A condition that gets no verdict here is absent, unless `migration_status.rs` or `draft.rs` gives it one.
 //!
 //! # Terms
 //!
@@ -16,11 +14,10 @@
 //!   *resync*, a member replaces its data with the leader's.
 //! - A [`Fault`] is a reason with a message. It may also say what its remedy waits for, such as a quorum for a resync.
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use zk_crd::{ConditionType, PAUSE, Phase, Reason, ZkEnsembleStatus};
+use zk_crd::{ConditionType, PAUSE, Phase, Reason};
 
 use super::diagnosis::Diagnosis;
-use super::finding::{Fault, Verdict};
+use super::finding::{Fault, Verdict, Verdicts};
 use super::{availability, kinds, last_copy, memory, spread};
 use crate::observation::history::NO_LEADER_GRACE_SECONDS;
 use crate::observation::loss::Loss;
@@ -33,9 +30,6 @@ use crate::reconcilers::{bootstrap, deleted_pvcs, reload, scaling, storage_class
 use crate::step::Step;
 
 /// The conditions that the planner can set, in their order in the status. It sets `BackupHealthy` only during a hibernation.
-///
-/// `Stalled` follows from them afterwards. It is true if another object has a name that the ensemble needs, a pod is refused, the
-/// rollout has stalled, or `spec.replicas` is invalid.
 const ORDER: [ConditionType; 18] = [
     ConditionType::Ready,
     ConditionType::Available,
@@ -57,25 +51,41 @@ const ORDER: [ConditionType; 18] = [
     ConditionType::ReconciliationPaused,
 ];
 
-/// Sets the conditions of `ORDER` as they are after `decision`.
-pub(super) fn set_conditions(
+/// The conditions of `ORDER` as they are after `decision`.
+pub(super) fn verdicts(
     context: &ReconcileContext<'_>,
     decision: &Decision,
     diagnosis: &Diagnosis,
-    status: &mut ZkEnsembleStatus,
-) {
+) -> Verdicts {
     let hibernates = context.observed.hibernates(context.ensemble);
-    let before = context.ensemble.status.as_ref();
+    let mut verdicts = Verdicts::default();
     for condition in ORDER {
         let verdict = if hibernates {
             while_hibernating(condition, context, decision, diagnosis)
         } else {
             while_awake(condition, context, decision, diagnosis)
         };
-        if let Some(Verdict { holds, reason, message }) = verdict {
-            status.set(condition, (holds, reason, &message), before, Time(context.now));
+        if let Some(verdict) = verdict {
+            verdicts.set(condition, verdict);
         }
     }
+    verdicts
+}
+
+/// `Stalled` sums up the other conditions, with the adapter's findings in them. It is true if only a person can let the work go on.
+pub(super) fn stalled(verdicts: &Verdicts) -> Verdict {
+    let causes = [
+        (ConditionType::Progressing, Reason::NameTaken),
+        (ConditionType::PodsAdmitted, Reason::PodRefused),
+        (ConditionType::Progressing, Reason::RolloutStalled),
+        (ConditionType::ScaleAllowed, Reason::InvalidSize),
+    ];
+    for (condition, reason) in causes {
+        if let Some(cause) = verdicts.because(condition, reason) {
+            return Verdict::new(true, reason, &cause.message);
+        }
+    }
+    Verdict::new(false, Reason::AsExpected, "")
 }
 
 /// The value of `condition`, or None if it is absent.
@@ -114,7 +124,7 @@ fn while_awake(
         | ConditionType::SettingsEffective
         | ConditionType::KeeperFlags => faulty,
 
-        // The adapter sets `BackupHealthy` from the backup agent's report, and `ZkEnsembleStatus::set_stalled` sets `Stalled`.
+        // These two depend on the adapter's findings, so `draft.rs` adds them.
         ConditionType::BackupHealthy | ConditionType::Stalled => None,
     }
 }
@@ -353,7 +363,7 @@ fn stays_away(context: &ReconcileContext<'_>) -> bool {
             || member.fence.is_some()
     });
 
-    let mut old_problems = context.ensemble.status.iter().flat_map(|status| &status.problems);
+    let mut old_problems = context.ensemble.memory.reported.problems.iter();
     let has_lasted = old_problems.any(|problem| {
         let seconds = kinds::lasted(problem, context.now);
         if problem.because(Reason::NoLeader) {

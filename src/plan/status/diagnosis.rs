@@ -8,7 +8,7 @@
 //!
 //! Each reason is documented at [`Reason`].
 
-use zk_crd::{ConditionType, LostWrites, Problem, Reason};
+use zk_crd::{ConditionType, LostWrites, Reason};
 
 use super::finding::{Fault, Finding, Verdict};
 use super::kinds::{ProblemSource, kind};
@@ -17,7 +17,7 @@ use crate::reconcilers::context::ReconcileContext;
 use crate::reconcilers::priority::Decision;
 
 /// All that the planner, which is this crate, finds wrong with an ensemble. The code that calls the planner may add problems
-/// through `adapter.rs`, for example about backups.
+/// through `draft.rs`, for example about backups.
 pub(super) struct Diagnosis {
     /// Whether clients are served. `holds` is None, which is `Unknown`, if the leader may be among the members that the operator
     /// cannot reach.
@@ -25,7 +25,7 @@ pub(super) struct Diagnosis {
     /// At most one for each condition, because each check returns one fault at most and no two checks share a condition. Nothing
     /// enforces that: [`Self::fault`] takes the first.
     faults: Vec<Fault>,
-    findings: Vec<Finding>,
+    pub(super) findings: Vec<Finding>,
 }
 
 impl Diagnosis {
@@ -74,10 +74,6 @@ impl Diagnosis {
     /// The findings with the first of `reasons` that has any, as one fault.
     pub(super) fn summary(&self, reasons: &[Reason]) -> Option<Fault> {
         summarize(&self.findings, reasons)
-    }
-
-    pub(super) fn problems(&self) -> Vec<Problem> {
-        self.findings.iter().map(Finding::to_problem).collect()
     }
 }
 

@@ -1,11 +1,12 @@
 //! The values from which conditions and problems are made. A [`Fault`] explains a condition, a [`Verdict`] is the whole value of
 //! one, and a [`Finding`] becomes an entry of `status.problems`. Unlike those in a published status, their reasons are typed.
 
-use zk_crd::{Problem, Reason};
+use zk_crd::{ConditionType, Problem, Reason};
 
 use super::wording::sentence;
 
 /// An entry for `status.problems`.
+#[derive(Clone, Debug)]
 pub(super) struct Finding {
     pub(super) reason: Reason,
     /// The name of the member, if the problem is about one.
@@ -25,7 +26,7 @@ impl Finding {
         Self { detail: detail.into(), ..self }
     }
 
-    /// The problem as users see it. `kinds::complete` adds its urgency and its start.
+    /// The problem as users see it. `kinds::problems` adds its urgency and its start.
     pub(super) fn to_problem(&self) -> Problem {
         Problem {
             reason: self.reason.to_string(),
@@ -71,7 +72,7 @@ impl From<(Reason, String)> for Fault {
 }
 
 /// The value of a condition.
-#[derive(Clone)]
+#[derive(Clone, Debug)]
 pub(super) struct Verdict {
     /// None is `Unknown`.
     pub(super) holds: Option<bool>,
@@ -96,5 +97,29 @@ impl Verdict {
     /// The condition is false because of `fault`.
     pub(super) fn faulty(fault: &Fault) -> Self {
         Self::new(false, fault.reason, fault.full_message())
+    }
+}
+
+/// The values of the conditions that are present, in their order in the status.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Verdicts(pub(super) Vec<(ConditionType, Verdict)>);
+
+impl Verdicts {
+    /// Replaces the value of `condition`, or adds the condition at the end.
+    pub(super) fn set(&mut self, condition: ConditionType, verdict: Verdict) {
+        match self.get_mut(condition) {
+            Some(present) => *present = verdict,
+            None => self.0.push((condition, verdict)),
+        }
+    }
+
+    pub(super) fn get_mut(&mut self, condition: ConditionType) -> Option<&mut Verdict> {
+        self.0.iter_mut().find(|(other, _)| *other == condition).map(|(_, verdict)| verdict)
+    }
+
+    /// The value of `condition`, if it has this reason.
+    pub(super) fn because(&self, condition: ConditionType, reason: Reason) -> Option<&Verdict> {
+        let (_, verdict) = self.0.iter().find(|(other, _)| *other == condition)?;
+        (verdict.reason == reason).then_some(verdict)
     }
 }

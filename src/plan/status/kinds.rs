@@ -17,6 +17,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 use zk_crd::{ConditionType, Phase, Problem, Reason, ZkEnsembleStatus};
 
+use super::finding::Finding;
+
 /// Seconds for an election or a busy member.
 pub(super) const MOMENT: i64 = 20;
 /// Seconds for a node to restart, or for a pod to get its volume and its image and to join.
@@ -47,7 +49,7 @@ pub(super) enum ProblemSource {
     /// Like `Detailed`, for a member that is away. A member can go through several of these reasons in one absence: it is
     /// down, and then not synced, and then not ready.
     Absence,
-    /// Only an adapter can find it. It hands the problem to `adapter::report`, which also sets the condition.
+    /// Only an adapter can find it. It hands it in with its `AdapterFindings`.
     Adapter,
 }
 
@@ -193,15 +195,23 @@ pub(super) fn blocks_start(problem: &Problem, status: &ZkEnsembleStatus, now: Ti
     status.rollout.phase == Phase::Bootstrapping && is_absence(problem) && lasted(problem, now) >= MOMENT
 }
 
-/// Finishes `status.problems`: sorts them, and gives each its urgency and its start. `before` is the last published status.
-/// The planner calls this, and an adapter calls it again after it has reported its own problems.
-pub fn complete(status: &mut ZkEnsembleStatus, before: Option<&ZkEnsembleStatus>, now: Timestamp) {
-    status.problems.sort_by_key(|problem| Reason::parse(&problem.reason));
+/// `status.problems`: worst first, each with its urgency and its start. `before` is the last status.
+pub(super) fn problems(
+    mut findings: Vec<Finding>,
+    before: Option<&ZkEnsembleStatus>,
+    now: Timestamp,
+) -> Vec<Problem> {
+    findings.sort_by_key(|finding| finding.reason);
 
     let old_problems = before.map_or(&[][..], |before| &before.problems);
-    for problem in &mut status.problems {
-        let old = old_problems.iter().find(|old| continues(old, problem));
-        problem.since = old.and_then(|old| old.since.clone()).or(Some(Time(now)));
-        problem.urgent = kind_of(&problem.reason).is_some_and(|kind| kind.urgency == Urgency::Urgent);
-    }
+    let complete = |finding: &Finding| {
+        let problem = finding.to_problem();
+        let old = old_problems.iter().find(|old| continues(old, &problem));
+        Problem {
+            since: old.and_then(|old| old.since.clone()).or(Some(Time(now))),
+            urgent: kind(finding.reason).is_some_and(|kind| kind.urgency == Urgency::Urgent),
+            ..problem
+        }
+    };
+    findings.iter().map(complete).collect()
 }

@@ -9,36 +9,34 @@
 //! which its epoch began. A member's *epoch table* has the last transaction of each epoch in its log, and so tells whether its
 //! history contains a commit.
 
-use zk_crd::{ACKNOWLEDGE, LastCommit, LostWrites, Reason, ZkEnsembleStatus};
+use zk_crd::{ACKNOWLEDGE, LastCommit, LostWrites, Reason};
 use zk_jute::epochs::{Contains, EpochTable, HistoryPoint};
 use zk_member_api::Zxid;
 
 use super::finding::Finding;
 use crate::observation::server_status::ServerStatus;
 use crate::observation::view::MemberView;
+use crate::planner_memory::PlannerMemory;
 use crate::reconcilers::context::ReconcileContext;
 
 /// Sets `last_commit` and `lost_writes`, and removes the lost pods whose commits it has checked.
-pub(super) fn remember(
-    context: &ReconcileContext<'_>,
-    old: &ZkEnsembleStatus,
-    status: &mut ZkEnsembleStatus,
-) {
+pub(super) fn remember(context: &ReconcileContext<'_>, next: &mut PlannerMemory) {
     let view = context.view;
+    let old = &context.ensemble.memory;
     let voters = view.members.iter().filter(|member| member.voter);
     let synced: Vec<&ServerStatus> =
         voters.filter_map(MemberView::server_status).filter(|server| server.synced).collect();
     // Each commit is in the log of one member of each quorum. A deposed leader alone proves nothing.
     let has_quorum = synced.len() >= view.membership.quorum();
 
-    status.lost_writes.clone_from(&old.lost_writes);
+    next.lost_writes.clone_from(&old.lost_writes);
     let mut known =
         old.last_commit.as_ref().and_then(|commit| Some(point(commit.zxid.parse().ok()?, commit.began_ms)));
     if has_quorum
         && let Some(committed) = known
         && let Some(found) = loss(&synced, committed)
     {
-        status.lost_writes =
+        next.lost_writes =
             Some(LostWrites { committed: committed.zxid.to_string(), found: found.to_string() });
         // The quorum's last commit replaces the lost one, so that this loss is found once and a further one can be found.
         known = synced.iter().map(|server| last_commit(server)).max_by_key(|commit| commit.zxid);
@@ -51,31 +49,31 @@ pub(super) fn remember(
             .chain([last_commit(leader)])
             .max_by_key(|commit| (commit.zxid, commit.began_ms));
     }
-    status.last_commit =
+    next.last_commit =
         known.map(|commit| LastCommit { zxid: commit.zxid.to_string(), began_ms: commit.began_ms });
 
     if has_quorum {
-        check_fenced_pods(&synced, status);
+        check_fenced_pods(&synced, next);
     }
 
     // A user ends the report by naming the lost commit in an annotation.
-    status.lost_writes.take_if(|lost| context.ensemble.annotation(ACKNOWLEDGE) == Some(&lost.committed));
+    next.lost_writes.take_if(|lost| context.ensemble.annotation(ACKNOWLEDGE) == Some(&lost.committed));
 }
 
 /// Reports the newest commit of a fenced pod that the quorum `synced` lacks.
-fn check_fenced_pods(synced: &[&ServerStatus], status: &mut ZkEnsembleStatus) {
-    for commit in status.lost_pods.iter().filter_map(|pod| pod.last_commit.as_ref()) {
+fn check_fenced_pods(synced: &[&ServerStatus], next: &mut PlannerMemory) {
+    for commit in next.lost_pods.iter().filter_map(|pod| pod.last_commit.as_ref()) {
         let Ok(committed) = commit.zxid.parse::<Zxid>() else { continue };
         let Some(found) = loss(synced, point(committed, commit.began_ms)) else { continue };
 
-        let reported = status.lost_writes.as_ref().and_then(|lost| lost.committed.parse::<Zxid>().ok());
+        let reported = next.lost_writes.as_ref().and_then(|lost| lost.committed.parse::<Zxid>().ok());
         if reported < Some(committed) {
-            status.lost_writes =
+            next.lost_writes =
                 Some(LostWrites { committed: committed.to_string(), found: found.to_string() });
         }
     }
     // A pod without a commit has not been fenced yet, so the operator goes on waiting for it.
-    status.lost_pods.retain(|pod| pod.last_commit.is_none());
+    next.lost_pods.retain(|pod| pod.last_commit.is_none());
 }
 
 /// The zxid from which the members went on, if they lack `commit`. Where no epoch table can tell, the order of the zxids decides.

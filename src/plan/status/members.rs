@@ -5,34 +5,40 @@
 //! leader's.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use zk_crd::{MemberState, MemberStatus, Word, ZkEnsembleStatus};
+use zk_crd::{MemberState, MemberStatus, Word};
 use zk_member_api::MemberData;
 
 use super::repairs;
-use super::wording::percent;
 use crate::observation::fence::Fence;
 use crate::observation::loss::Loss;
 use crate::observation::observed::Process;
 use crate::observation::server_status::ServerStatus;
-use crate::observation::view::{MemberHealth, MemberView};
+use crate::observation::view::{EnsembleView, MemberHealth, MemberView};
+use crate::planner_memory::MemberMemory;
 use crate::reconcilers::context::ReconcileContext;
 use crate::reconcilers::storage;
 use crate::step::Step;
 
-/// The row of `member`. `steps` are those that the operator takes in this reconcile, and `old` is the last status.
-pub(super) fn row(
+/// What to remember of `member`. `steps` are those that the operator takes in this reconcile.
+pub(super) fn remember(
     context: &ReconcileContext<'_>,
     member: &MemberView<'_>,
     steps: &[Step],
-    old: &ZkEnsembleStatus,
-) -> MemberStatus {
-    let before = old.members.iter().find(|row| row.id == member.id.0);
-    // A purge asks a member to remove old logs and snapshots. The status keeps its time, because the operator waits between two.
+) -> MemberMemory {
+    let before = context.ensemble.memory.member(member.id);
     let is_purged =
         steps.iter().any(|step| matches!(step, Step::Purge { member: id, .. } if *id == member.id));
-    let purged_at =
-        if is_purged { Some(Time(context.now)) } else { before.and_then(|row| row.purged_at.clone()) };
 
+    MemberMemory {
+        disk_percent: member.server_status().map_or(before.disk_percent, ServerStatus::disk_used_percent),
+        file_system: storage::file_system(context, member),
+        purged_at: if is_purged { Some(context.now) } else { before.purged_at },
+        diverged_at: repairs::diverged_at(context, member, before.diverged_at),
+    }
+}
+
+/// The row of `member`, without the fields that are memory.
+pub(super) fn row(context: &ReconcileContext<'_>, member: &MemberView<'_>) -> MemberStatus {
     let mut row = MemberStatus {
         id: member.id.0,
         name: context.pod(member.id),
@@ -41,24 +47,19 @@ pub(super) fn row(
         revision: member.observed.map(|pod| pod.revision.to_string()).unwrap_or_default(),
         version: member.too_old.map(str::to_owned),
         lag: member.lag,
-        disk: before.and_then(|row| row.disk.clone()),
-        file_system: storage::file_system(context, member),
         voter: member.voter,
-        purged_at,
         restarts: i32::try_from(member.restarts()).unwrap_or(i32::MAX),
         oom_killed_at: member.observed.and_then(|pod| pod.oom_killed_at).map(Time),
-        diverged_at: repairs::diverged_at(context, member, before.and_then(|row| row.diverged_at.clone())),
         last_end: member.observed.and_then(|pod| pod.last_end.clone()),
         node: member.node().map(|node| node.name.clone()),
         ..MemberStatus::default()
     };
 
-    // The rest is known only while the member answers. Otherwise only `disk` keeps its last value.
+    // The rest is known only while the member answers.
     let Some(server) = member.server_status() else { return row };
     row.role = Word::Known(server.role);
     row.version = Some(server.version.clone());
     row.epoch = Some(server.current_epoch);
-    row.disk = server.disk_used_percent().map(percent);
     // A member reports `promised` only from the damage of its data until it has a leader's: it is what it had acknowledged.
     row.acknowledged = server.promised.map(|position| position.zxid.to_string());
     row.resync = server.resync.as_ref().map(|resync| format!("{:?}", resync.phase));
@@ -153,4 +154,10 @@ fn unusual_state(
             }
         }
     }
+}
+
+/// How many members of the configuration meet `is_counted`, as a number of the status.
+pub(super) fn count(view: &EnsembleView<'_>, is_counted: impl Fn(&MemberView<'_>) -> bool) -> i32 {
+    let count = view.members.iter().filter(|member| is_counted(member)).count();
+    i32::try_from(count).unwrap_or(i32::MAX)
 }

@@ -1,17 +1,21 @@
 //! The status during a migration, in which the members follow the leader of an *old ensemble* as observers until they take over
 //! from it. No member leads yet, so the usual status would report an outage.
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use zk_crd::{ConditionType, MigrationStatus, Reason, ZkEnsembleStatus};
 
+use super::finding::{Verdict, Verdicts};
 use crate::observation::old_reports;
 use crate::observation::server_status::has_leader;
 use crate::observation::view::{MemberView, lag};
 use crate::reconcilers::context::ReconcileContext;
 
 /// Adds `status.migration`, and replaces the rows and conditions that assume a leader among the members.
-pub(super) fn describe(context: &ReconcileContext<'_>, status: &mut ZkEnsembleStatus) {
-    let ReconcileContext { ensemble, observed, view, rollout, now, .. } = *context;
+pub(super) fn describe(
+    context: &ReconcileContext<'_>,
+    figures: &mut ZkEnsembleStatus,
+    verdicts: &mut Verdicts,
+) {
+    let ReconcileContext { ensemble, observed, view, rollout, .. } = *context;
     let source_zxid = old_reports::last_zxid(ensemble, &observed.old);
     // The old servers may report nothing or an older zxid, so the lag is measured against the newest of them and their followers.
     // `has_leader` is true for a member that is synced with a leader, which here is the old ensemble's.
@@ -20,7 +24,7 @@ pub(super) fn describe(context: &ReconcileContext<'_>, status: &mut ZkEnsembleSt
     let newest = following.map(|server| server.zxid_logged).max().max(source_zxid);
 
     let mut serving = 0;
-    for (member, row) in view.all().zip(&mut status.members) {
+    for (member, row) in view.all().zip(&mut figures.members) {
         let Some(server) = member.server_status() else { continue };
         // `unready` is the reason why Kubernetes sends the member no clients, if there is one.
         serving += i32::from(has_leader(server) && member.unready().is_none());
@@ -35,12 +39,12 @@ pub(super) fn describe(context: &ReconcileContext<'_>, status: &mut ZkEnsembleSt
         }
     }
 
-    status.ready_replicas = serving;
-    status.migration = Some(MigrationStatus {
-        lag: status.members.iter().filter_map(|row| row.lag).max(),
+    figures.ready_replicas = serving;
+    figures.migration = Some(MigrationStatus {
+        lag: figures.members.iter().filter_map(|row| row.lag).max(),
         old_clients: old_reports::clients(&observed.old),
-        source_zxid: source_zxid.map(|zxid| zxid.to_string()),
         next_step: rollout.message.clone(),
+        ..MigrationStatus::default()
     });
 
     // The old ensemble has the quorum, so these conditions count the pods that serve, also those outside the configuration. Each
@@ -55,6 +59,6 @@ pub(super) fn describe(context: &ReconcileContext<'_>, status: &mut ZkEnsembleSt
         (ConditionType::ScaleAllowed, true, ""),
         (ConditionType::Ready, false, "the members have not taken over from the old ensemble"),
     ] {
-        status.set(kind, (Some(holds), Reason::Migrating, message), ensemble.status.as_ref(), Time(now));
+        verdicts.set(kind, Verdict::new(holds, Reason::Migrating, message));
     }
 }

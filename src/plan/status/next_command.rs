@@ -16,9 +16,7 @@
 use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
-use zk_crd::{
-    FENCE, NextCommand, Phase, RequestKind, RequestState, ResyncPolicy, Sizes, ZkEnsembleStatus, in_words,
-};
+use zk_crd::{FENCE, NextCommand, Phase, RequestKind, RequestState, ResyncPolicy, Sizes, in_words};
 
 use super::kinds::MOMENT;
 use super::member_problems::migrated_volumes;
@@ -29,13 +27,14 @@ use crate::observation::memory_limit::MemoryRemedy;
 use crate::observation::observed::Process;
 use crate::observation::server_status::{discard_command, has_faulty_files};
 use crate::observation::view::{Leadership, MemberHealth, MemberView};
+use crate::planner_memory::PlannerMemory;
 use crate::reconcilers::context::ReconcileContext;
 use crate::reconcilers::recovery::VoteWait;
 use crate::reconcilers::{deleted_pvcs, recovery, relocation, requests, resync, storage, storage_class};
 
-/// The command that helps most. `status` is the new one, which has its requests and its loss of writes.
-pub(super) fn choose(context: &ReconcileContext<'_>, status: &ZkEnsembleStatus) -> Option<NextCommand> {
-    let advisor = Advisor { context, status };
+/// The command that helps most. `next` is the memory after this reconcile, with its requests and its loss of writes.
+pub(super) fn choose(context: &ReconcileContext<'_>, next: &PlannerMemory) -> Option<NextCommand> {
+    let advisor = Advisor { context, next };
     if context.ensemble.reconciliation_paused() {
         return advisor.plugin("To let the operator act again", "resume", None);
     }
@@ -66,7 +65,7 @@ pub(super) fn choose(context: &ReconcileContext<'_>, status: &ZkEnsembleStatus) 
 /// tries the next one.
 struct Advisor<'a> {
     context: &'a ReconcileContext<'a>,
-    status: &'a ZkEnsembleStatus,
+    next: &'a PlannerMemory,
 }
 
 /// The commands, in the order in which [`choose`] tries them.
@@ -123,7 +122,7 @@ impl Advisor<'_> {
         let is_automatic = self.context.ensemble.spec.replace_after_seconds().is_some();
         let lost = self.ids(|member| {
             let needs_no_request = is_automatic && matches!(member.loss, Some(Loss::Stranded(_)));
-            member.lacks_volume() && !needs_no_request && !self.status.given_up.contains(&member.id.0)
+            member.lacks_volume() && !needs_no_request && !self.next.given_up.contains(&member.id)
         });
         self.request("If the volume is gone for good", RequestKind::Replace, &lost)
     }
@@ -337,7 +336,7 @@ impl Advisor<'_> {
 
     /// A loss of committed writes stays in the status, and keeps its alert firing, until a user acknowledges it.
     fn acknowledge(&self) -> Option<NextCommand> {
-        self.status.lost_writes.as_ref()?;
+        self.next.lost_writes.as_ref()?;
         self.plugin("To end the alert", "acknowledge", None)
     }
 
@@ -364,7 +363,7 @@ impl Advisor<'_> {
 
     /// A restore that has found old data keeps the ensemble from being ready, until the spec no longer asks for it.
     fn accept_old_data(&self) -> Option<NextCommand> {
-        if self.status.restore_skipped != Some(true) {
+        if self.next.restore_skipped != Some(true) {
             return None;
         }
         self.patch(
@@ -387,7 +386,7 @@ impl Advisor<'_> {
 
     /// Whether an open request of this kind names the member.
     fn is_requested(&self, kind: RequestKind, id: MemberId) -> bool {
-        self.status.requests.iter().any(|row| {
+        self.next.requests.iter().any(|row| {
             let is_open = matches!(row.state, RequestState::Waiting | RequestState::UnderWay);
             row.name == kind && is_open && row.value.starts_with(&format!("{id}@"))
         })
@@ -407,7 +406,7 @@ impl Advisor<'_> {
     /// Whether the only fenced member copies the leader's data. A request that waits does not count: it may wait for the end of
     /// a fence.
     fn fenced_member_resyncs(&self) -> bool {
-        let mut rows = self.status.requests.iter();
+        let mut rows = self.next.requests.iter();
         let has_begun =
             rows.any(|row| row.name == RequestKind::Resync && row.state == RequestState::UnderWay);
         let fenced = requests::fence(self.context.ensemble);

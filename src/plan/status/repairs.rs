@@ -23,26 +23,26 @@ fn last_fault(member: &MemberView<'_>, now: Timestamp) -> Option<(FaultKind, Tim
     Some((fault.kind, Time(Timestamp::from_second(seconds).ok()?)))
 }
 
-fn is_later(new: &Time, old: &Time) -> bool {
-    new.0.duration_since(old.0).as_secs() >= RENEWED_SECONDS
+fn is_later(new: Timestamp, old: Timestamp) -> bool {
+    new.duration_since(old).as_secs() >= RENEWED_SECONDS
 }
 
 /// When the member last had wrong data.
 pub(super) fn diverged_at(
     context: &ReconcileContext<'_>,
     member: &MemberView<'_>,
-    before: Option<Time>,
-) -> Option<Time> {
+    before: Option<Timestamp>,
+) -> Option<Timestamp> {
     // `wrong()` has the members whose digests show now that their data differs from the majority's.
     let latest = if context.found.wrong().contains(&member.id) {
-        Time(context.now)
+        context.now
     } else if let Some((FaultKind::Diverged, time)) = last_fault(member, context.now) {
-        time
+        time.0
     } else {
         return before;
     };
 
-    if before.as_ref().is_none_or(|old| is_later(&latest, old)) { Some(latest) } else { before }
+    if before.is_none_or(|old| is_later(latest, old)) { Some(latest) } else { before }
 }
 
 /// The newest fault of a member that is healthy again.
@@ -53,7 +53,7 @@ pub(super) fn last(context: &ReconcileContext<'_>, before: Option<LastRepair>) -
 
     // The time of one fault varies a little, so the same member and cause are news only after `RENEWED_SECONDS`.
     let is_other_fault = new.member != old.member || new.cause != old.cause;
-    let is_news = is_later(&new.time, &old.time) || is_other_fault && new.time > old.time;
+    let is_news = is_later(new.time.0, old.time.0) || is_other_fault && new.time > old.time;
     Some(if is_news { new } else { old })
 }
 

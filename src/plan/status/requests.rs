@@ -59,7 +59,7 @@ fn progress(
     decision: &Decision,
     kind: RequestKind,
 ) -> Option<RequestProgress> {
-    let backup = context.ensemble.status.as_ref().and_then(|status| status.backup.as_ref());
+    let backup = context.ensemble.memory.backup.as_ref();
     match kind {
         RequestKind::Fence => Some(of_fence(context, decision)),
         RequestKind::Recover => of_recovery(context, decision),
@@ -140,7 +140,7 @@ pub(super) fn remember(context: &ReconcileContext<'_>, rows: &[RequestStatus]) -
     ];
 
     let ensemble = context.ensemble;
-    let mut last = ensemble.status.as_ref().map(|status| status.last_requests.clone()).unwrap_or_default();
+    let mut last = ensemble.memory.last_requests.clone();
 
     for kind in TAKE_EFFECT_ONCE {
         let Some(row) = rows.iter().find(|row| row.name == kind) else { continue };

@@ -19,7 +19,6 @@ pub mod objects;
 pub(crate) mod old_servers;
 pub(crate) mod release;
 pub(crate) mod reloaded;
-pub(crate) mod revision;
 pub(crate) mod secrets;
 pub(crate) mod server_image;
 pub(crate) mod template_hash;

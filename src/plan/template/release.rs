@@ -16,6 +16,7 @@ use super::fnv::Fnv;
 use super::objects::rendered;
 use super::server_image::ServerImage;
 use super::transition::TransitionStage;
+use crate::planner_memory::Ensemble;
 
 /// The operator's part of a template.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -82,7 +83,7 @@ fn hash_of_samples() -> Option<String> {
         }))
         .ok()?;
         for stage in TransitionStage::all() {
-            let (pods, settings) = rendered(&ensemble, stage);
+            let (pods, settings) = rendered(&Ensemble::from(&ensemble), stage);
             for pod in &pods {
                 hash.value(pod);
             }

@@ -14,6 +14,7 @@ use zk_crd::{ACTS_SUFFIX, AuthSpec, ClientAuth, ClientTlsSpec, Login, OldEnsembl
 
 use super::transition::{TransitionLevel, TransitionStage};
 use crate::layout::{SecretPurpose, pod_secret};
+use crate::planner_memory::Ensemble;
 
 /// The files of a Secret of type `kubernetes.io/tls`, as cert-manager writes them.
 pub const CERTIFICATE: &str = "tls.crt";
@@ -47,7 +48,7 @@ pub(crate) const fn session_key(level: TransitionLevel) -> &'static str {
 }
 
 /// The Secrets that members at `stage` need: those of the user, and the operator's own for session passwords.
-pub(crate) fn needed(ensemble: &ZkEnsemble, stage: TransitionStage) -> Vec<(SecretPurpose, Cow<'_, str>)> {
+pub(crate) fn needed(ensemble: &Ensemble, stage: TransitionStage) -> Vec<(SecretPurpose, Cow<'_, str>)> {
     let mut secrets = Vec::new();
     for (purpose, secret) in of_user(ensemble, stage) {
         secrets.push((purpose, Cow::Borrowed(secret)));
@@ -59,7 +60,7 @@ pub(crate) fn needed(ensemble: &ZkEnsemble, stage: TransitionStage) -> Vec<(Secr
 }
 
 /// The Secrets that members at `stage` need, and that the user has named.
-pub(crate) fn of_user(ensemble: &ZkEnsemble, stage: TransitionStage) -> Vec<(SecretPurpose, &str)> {
+pub(crate) fn of_user(ensemble: &Ensemble, stage: TransitionStage) -> Vec<(SecretPurpose, &str)> {
     let mut secrets = Vec::new();
     if let Some(client) = client_tls(ensemble) {
         secrets.push((SecretPurpose::Client, client.secret_name.as_str()));
@@ -108,7 +109,7 @@ pub(crate) fn migration_settings(old: &OldEnsembleSpec) -> Vec<Setting> {
 }
 
 /// The Secret with the certificate for other members and for the admin port, if members have it at `stage`.
-pub(crate) fn quorum_secret(ensemble: &ZkEnsemble, stage: TransitionStage) -> Option<&str> {
+pub(crate) fn quorum_secret(ensemble: &Ensemble, stage: TransitionStage) -> Option<&str> {
     if stage.tls == TransitionLevel::Off {
         return None;
     }
@@ -117,7 +118,7 @@ pub(crate) fn quorum_secret(ensemble: &ZkEnsemble, stage: TransitionStage) -> Op
 
 /// The Secret for TLS between members, whatever the stage. While TLS is being removed, the resource no longer names the Secret,
 /// but members still need it. Then the name comes from the last status.
-pub(crate) fn latest_quorum_secret(ensemble: &ZkEnsemble) -> Option<&str> {
+pub(crate) fn latest_quorum_secret(ensemble: &Ensemble) -> Option<&str> {
     match ensemble.spec.tls.as_ref().and_then(|tls| tls.quorum.as_ref()) {
         Some(quorum) => Some(&quorum.secret_name),
         None => recorded_quorum_secret(ensemble),
@@ -125,14 +126,14 @@ pub(crate) fn latest_quorum_secret(ensemble: &ZkEnsemble) -> Option<&str> {
 }
 
 /// The Secret for TLS between members that the last status names.
-pub(crate) fn recorded_quorum_secret(ensemble: &ZkEnsemble) -> Option<&str> {
-    ensemble.status.as_ref()?.quorum_secret.as_deref()
+pub(crate) fn recorded_quorum_secret(ensemble: &Ensemble) -> Option<&str> {
+    ensemble.memory.quorum_secret.as_deref()
 }
 
 /// The user's Secrets that members need now, or will need on the way to what the resource asks for. A pod does not start while
 /// one of its Secrets is missing.
 #[must_use]
-pub fn secrets_of(ensemble: &ZkEnsemble) -> BTreeSet<&str> {
+pub fn secrets_of(ensemble: &Ensemble) -> BTreeSet<&str> {
     let mut secrets = of_user(ensemble, TransitionStage::tls(TransitionLevel::Required));
     // The user may delete the Secrets of a migration once the members are an ensemble of their own.
     if !ensemble.has_begun() {
@@ -157,7 +158,7 @@ pub(crate) fn missing(secret: &str) -> String {
 ///
 /// The revisions of all releases hash the result. So for a resource that exists, neither the settings nor their order may change.
 pub(crate) fn settings(
-    ensemble: &ZkEnsemble,
+    ensemble: &Ensemble,
     stage: TransitionStage,
     directory_of: impl Fn(SecretPurpose, &str) -> String,
 ) -> Vec<Setting> {

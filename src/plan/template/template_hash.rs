@@ -5,7 +5,7 @@
 //!
 //! There are three inputs:
 //!
-//! - The resource, with its last status.
+//! - The resource, with its memory.
 //! - A [`Release`], which stands for what one version of the operator adds to each template.
 //! - A [`TransitionStage`], which says how far a switch of TLS between members, or of session passwords, has come.
 
@@ -13,15 +13,16 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity as K8sQuantity;
 use k8s_openapi::jiff::Timestamp;
-use zk_crd::{ConfigKey, KUBECTL_RESTARTED_AT, PodTemplate, RESTARTED_AT, ZkEnsemble, canonical};
+use zk_crd::{ConfigKey, KUBECTL_RESTARTED_AT, PodTemplate, RESTARTED_AT, canonical};
 
 use super::fnv::Fnv;
 use super::objects::normal_form;
 use super::release::Release;
-use super::revision::Revision;
 use super::secrets;
 use super::transition::TransitionStage;
 use super::zoo_cfg::{first_settings, restored_defaults};
+use crate::planner_memory::Ensemble;
+use crate::revision::Revision;
 
 /// Seconds by which the user's clock may be ahead of the operator's.
 pub(crate) const CLOCK_SECONDS: i64 = 300;
@@ -43,28 +44,28 @@ impl HashedSettings {
 impl Revision {
     /// The revision of the template that `ensemble` asks for with the default image, after the last stage of [`TransitionStage`].
     #[must_use]
-    pub fn of(ensemble: &ZkEnsemble) -> Self {
+    pub fn of(ensemble: &Ensemble) -> Self {
         Self::at(ensemble, TransitionStage::wanted(ensemble))
     }
 
     /// The revision at `stage` with the default image. Where `--server-image` applies, use [`Self::by`] with the release of
     /// the operator.
     #[must_use]
-    pub fn at(ensemble: &ZkEnsemble, stage: TransitionStage) -> Self {
+    pub fn at(ensemble: &Ensemble, stage: TransitionStage) -> Self {
         Self::by(Release::own(), ensemble, stage)
     }
 
     /// The revision that an operator of `release` gives to the template.
     #[must_use]
-    pub fn by(release: &Release, ensemble: &ZkEnsemble, stage: TransitionStage) -> Self {
-        // The revision of the last completed rollout stays if at most settings have changed that its members reload. The status has
+    pub fn by(release: &Release, ensemble: &Ensemble, stage: TransitionStage) -> Self {
+        // The revision of the last completed rollout stays if at most settings have changed that its members reload. The memory has
         // a base only if they can reload: see `reconcilers/reload.rs`.
-        if let Some(status) = &ensemble.status
-            && let Some(completed) = status.rollout.last_completed.as_deref().map(Self::recorded)
-            && let Some(base) = &status.rollout.last_completed_base
+        let rollout = &ensemble.memory.rollout;
+        if let Some(completed) = &rollout.completed
+            && let Some(base) = &rollout.completed_base
             && *base == completed.base(release, ensemble, stage)
         {
-            return completed;
+            return completed.clone();
         }
 
         Self::hash(release, ensemble, stage, HashedSettings::All)
@@ -72,13 +73,13 @@ impl Revision {
 
     /// The *base* of this revision: `REVISION/HASH`, where `HASH` covers the template without the settings that members reload.
     /// It stays the same while only those settings change.
-    pub(crate) fn base(&self, release: &Release, ensemble: &ZkEnsemble, stage: TransitionStage) -> String {
+    pub(crate) fn base(&self, release: &Release, ensemble: &Ensemble, stage: TransitionStage) -> String {
         format!("{self}/{}", Self::hash(release, ensemble, stage, HashedSettings::NeedingRestart))
     }
 
     fn hash(
         release: &Release,
-        ensemble: &ZkEnsemble,
+        ensemble: &Ensemble,
         stage: TransitionStage,
         settings: HashedSettings,
     ) -> Self {
@@ -117,8 +118,8 @@ impl Revision {
         for key in [RESTARTED_AT, KUBECTL_RESTARTED_AT] {
             hash.field(restart_request(ensemble, key).unwrap_or_default());
         }
-        if let Some(time) = ensemble.status.as_ref().and_then(|status| status.rollout.restarted_at.as_ref()) {
-            hash.field(&time.0.as_second().to_string());
+        if let Some(time) = ensemble.memory.rollout.restarted_at {
+            hash.field(&time.as_second().to_string());
         }
 
         hash.field(&release.template);
@@ -142,18 +143,17 @@ impl Revision {
 ///
 /// A tool that removes the annotation, or applies an earlier time again, asks for nothing. The result is then the last value that
 /// the operator has acted on, so the revision stays the same.
-pub(crate) fn restart_request<'a>(ensemble: &'a ZkEnsemble, key: &str) -> Option<&'a str> {
+pub(crate) fn restart_request<'a>(ensemble: &'a Ensemble, key: &str) -> Option<&'a str> {
     let asked = ensemble.annotation(key);
-    let Some(status) = &ensemble.status else { return asked };
-    let Some(last) = status.last_requests.get(key) else { return asked };
+    let Some(last) = ensemble.memory.last_requests.get(key) else { return asked };
     let Some(asked) = asked else { return Some(last) };
 
     if let Ok(asked_at) = asked.parse::<Timestamp>()
         && let Ok(last_at) = last.parse::<Timestamp>()
-        && let Some(started_at) = &status.rollout.started_at
+        && let Some(started_at) = ensemble.memory.rollout.started_at
     {
         // A time in the future must not block the requests that follow.
-        let was_in_future = last_at.duration_since(started_at.0).as_secs() > CLOCK_SECONDS;
+        let was_in_future = last_at.duration_since(started_at).as_secs() > CLOCK_SECONDS;
         if asked_at < last_at && !was_in_future {
             return Some(last);
         }

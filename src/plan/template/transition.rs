@@ -11,7 +11,7 @@
 
 use zk_crd::ZkEnsemble;
 
-use super::revision::Revision;
+use crate::revision::Revision;
 
 /// The names of the two features in a revision.
 const TLS: &str = "tls";

@@ -26,6 +26,7 @@ use crate::layout::{
     pod_secret,
 };
 use crate::membership::{MemberId, Membership};
+use crate::planner_memory::Ensemble;
 
 /// The defaults that every revision hashes, so they must not change. A user may override them in `spec.config`.
 ///
@@ -115,7 +116,7 @@ fn set(text: &mut String, key: &str, value: impl Display) {
 /// The whole `zoo.cfg` of member `id` at this stage, with the list of members.
 #[must_use]
 pub fn zoo_cfg(
-    ensemble: &ZkEnsemble,
+    ensemble: &Ensemble,
     stage: TransitionStage,
     membership: &Membership,
     layout: &Layout,
@@ -166,7 +167,7 @@ pub fn pod_directories(ensemble: &ZkEnsemble) -> (&'static str, Option<String>) 
 }
 
 /// The `zoo.cfg` that all pods of one revision share. `directory` contains it and the file with the members.
-pub(crate) fn pod_settings(ensemble: &ZkEnsemble, stage: TransitionStage, directory: &str) -> String {
+pub(crate) fn pod_settings(ensemble: &Ensemble, stage: TransitionStage, directory: &str) -> String {
     let mut text = format!("# Members of {}, written by zk-operator.\n", ensemble.name());
     let external_defaults = if ensemble.spec.service.is_external() { EXTERNAL_DEFAULTS } else { &[] };
     for (key, value) in shared_settings(ensemble, &[LATER_DEFAULTS, POD_DEFAULTS, external_defaults]) {
@@ -224,8 +225,12 @@ mod tests {
         let text = format!(
             "{{ apiVersion: zkensemble.dev/v1alpha1, kind: ZkEnsemble, metadata: {{ name: zoo }}, spec: {spec} }}"
         );
-        let ensemble = zk_crd::strict::sample(&text).expect("an ensemble");
-        pod_settings(&ensemble, TransitionStage::default(), crate::template::objects::CONFIG_DIR)
+        let ensemble: ZkEnsemble = zk_crd::strict::sample(&text).expect("an ensemble");
+        pod_settings(
+            &Ensemble::from(&ensemble),
+            TransitionStage::default(),
+            crate::template::objects::CONFIG_DIR,
+        )
     }
 
     fn table<'a>(lines: impl Iterator<Item = &'a str>) -> String {

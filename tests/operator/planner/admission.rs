@@ -2,7 +2,7 @@
 
 use zk_crd::{ConditionType, LEAD, Phase, Reason};
 use zk_plan::status::summary;
-use zk_plan::{MemberId, Revision};
+use zk_plan::{Ensemble, MemberId, Revision};
 
 use crate::fake::{Fake, Quality, ensemble};
 
@@ -10,7 +10,7 @@ use crate::fake::{Fake, Quality, ensemble};
 #[test]
 fn no_member_stops_for_a_refused_pod_and_a_lost_one_gets_the_old_template() {
     let mut fake = Fake::settled(ensemble(3, 0));
-    let old = Revision::of(&fake.ensemble);
+    let old = Revision::of(&Ensemble::from(&fake.ensemble));
     let new = fake.edit(2001, Quality::Good);
     fake.forbidden.insert(new);
     let status = fake.run(20).status;
@@ -41,7 +41,7 @@ fn a_member_whose_successor_is_refused_goes_back_and_is_left_alone_for_minutes()
 #[test]
 fn a_lost_member_gets_the_new_template_if_the_cluster_refuses_the_old_one() {
     let mut fake = Fake::settled(ensemble(3, 0));
-    fake.forbidden.insert(Revision::of(&fake.ensemble));
+    fake.forbidden.insert(Revision::of(&Ensemble::from(&fake.ensemble)));
     fake.delete(MemberId(3));
     assert!(fake.run(10).status.has_reason(ConditionType::Ready, Reason::PodRefused));
     fake.edit(2001, Quality::Good);
@@ -53,7 +53,7 @@ fn a_lost_member_gets_the_new_template_if_the_cluster_refuses_the_old_one() {
 #[test]
 fn a_new_member_whose_pod_is_refused_waits_and_delays_no_request() {
     let mut fake = Fake::settled(ensemble(3, 0));
-    fake.forbidden.insert(Revision::of(&fake.ensemble));
+    fake.forbidden.insert(Revision::of(&Ensemble::from(&fake.ensemble)));
     fake.spec().replicas = 5;
     for _ in 0..30 {
         let planned = fake.run(1);
@@ -73,7 +73,7 @@ fn a_new_member_whose_pod_is_refused_waits_and_delays_no_request() {
 #[test]
 fn the_leader_leaves_a_failing_node_while_a_new_member_is_refused() {
     let mut fake = Fake::settled(ensemble(3, 0));
-    fake.over_quota.insert(Revision::of(&fake.ensemble));
+    fake.over_quota.insert(Revision::of(&Ensemble::from(&fake.ensemble)));
     fake.spec().replicas = 5;
     fake.run(30);
     let leader = fake.leader.expect("a leader");
@@ -86,7 +86,7 @@ fn the_leader_leaves_a_failing_node_while_a_new_member_is_refused() {
 #[test]
 fn a_refused_new_member_does_not_continue_a_paused_rollout() {
     let mut fake = Fake::settled(ensemble(3, 0));
-    let old = Revision::of(&fake.ensemble);
+    let old = Revision::of(&Ensemble::from(&fake.ensemble));
     fake.spec().rollout.paused = true;
     let new = fake.edit(2001, Quality::Good);
     fake.over_quota.extend([old.clone(), new]);
@@ -100,7 +100,7 @@ fn a_refused_new_member_does_not_continue_a_paused_rollout() {
 #[test]
 fn a_refused_new_member_keeps_no_lost_member_from_the_new_template() {
     let mut fake = Fake::settled(ensemble(3, 1));
-    fake.forbidden.insert(Revision::of(&fake.ensemble));
+    fake.forbidden.insert(Revision::of(&Ensemble::from(&fake.ensemble)));
     fake.spec().replicas = 5;
     fake.run(30);
     fake.delete(MemberId(101));

@@ -9,10 +9,11 @@ use k8s_openapi::jiff::SignedDuration;
 use serde_json::{from_value, json};
 use zk_crd::{ConditionType, RECOVER, ZkEnsemble};
 use zk_plan::{
-    History, MemberId, Membership, Observed, Plan, Process, ServerStatus, Step, Timestamp, Volume, Zxid, plan,
+    History, MemberId, Membership, Observed, Process, ServerStatus, Step, Timestamp, Volume, Zxid,
 };
 
 use crate::fake::{Fake, Mutant, OldVoters, Quality, Store, ensemble};
+use crate::planned::{Plan, plan};
 use crate::random::Random;
 
 /// A zxid of an earlier ensemble.

@@ -3,10 +3,11 @@
 use zk_crd::ConditionType;
 use zk_plan::status::summary;
 use zk_plan::volumes::old_volumes::newest;
-use zk_plan::{History, MemberId, Membership, Plan, Zxid};
+use zk_plan::{History, MemberId, Membership, Zxid};
 
 use crate::beginnings::{ask_for_restore, leave_data, lose_zone};
 use crate::fake::{Fake, Quality, ensemble};
+use crate::planned::Plan;
 
 /// A new resource over the volumes of an earlier one with `voters`, of which `holders` are left.
 fn over_old_volumes(mut fake: Fake, voters: i32, holders: &[u64]) -> Fake {
@@ -45,7 +46,7 @@ fn no_member_begins_empty_while_any_member_has_data() {
         fake.pass();
         fake.member(holder).unreachable = 20;
         assert_eq!(fake.run(10).summary, format!("zoo-{holder} has yet to answer"));
-        let waits = fake.run(50).summary;
+        let waits = fake.run(50).summary.clone();
         assert!(waits.starts_with(&format!("only the volumes of zoo-{holder} have data")), "{waits}");
         assert_eq!(fake.admin_actions(), [""; 0]);
     }
@@ -143,7 +144,7 @@ fn the_wait_for_an_unbound_pvc_of_a_user_names_its_cause() {
     let before_the_resource = fake.now - std::time::Duration::from_secs(60);
     fake.volumes.get_mut(&MemberId(3)).expect("a claim").created_at = before_the_resource;
 
-    let summary = fake.run(60).summary;
+    let summary = fake.run(60).summary.clone();
 
     assert!(summary.contains("its PVC is older than this resource"), "{summary}");
     assert_eq!(fake.admin_actions(), [""; 0]);

@@ -2,11 +2,12 @@
 //! no member if the harm is known in advance, and one otherwise. And the operator saves all data that can still be saved.
 
 use zk_crd::{APPROVE, ConditionType, Phase, RESTARTED_AT, ZkEnsemble};
-use zk_plan::{History, MemberId, Observed, Plan, Timestamp, plan};
+use zk_plan::{History, MemberId, Observed, Timestamp};
 
 use crate::beginnings::all_server_statuses;
 use crate::disk::with_volumes;
 use crate::fake::{Fake, Mutant, Quality, State, ensemble, quorum_tls};
+use crate::planned::{Plan, plan};
 use crate::progress::repair_by_status;
 use crate::random::Random;
 use crate::rollout_mutants::failure;

@@ -2,10 +2,11 @@
 
 use zk_crd::{ConditionExt as _, ConditionType, FENCE, PAUSE, Reason, ZkEnsemble, ZkEnsembleStatus};
 use zk_plan::status::summary;
-use zk_plan::{MemberId, Observed, Plan, Timestamp, UpgradeDelay, plan};
+use zk_plan::{MemberId, Observed, Timestamp, UpgradeDelay};
 
 use crate::beginnings::all_server_statuses;
 use crate::fake::{Fake, Mutant, Quality, ensemble};
+use crate::planned::{Plan, plan};
 use crate::rollout_mutants::failure;
 
 fn shown(status: &ZkEnsembleStatus) -> String {

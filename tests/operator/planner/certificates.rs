@@ -2,9 +2,10 @@
 
 use serde_json::{from_value, json};
 use zk_crd::ConditionType;
-use zk_plan::{Certificate, CertificateFault, MemberId, Plan, Revision};
+use zk_plan::{Certificate, CertificateFault, Ensemble, MemberId, Revision};
 
 use crate::fake::{Fake, Quality, ensemble};
+use crate::planned::Plan;
 
 const MEMBERS: &str = "*.zoo-headless.n.svc.cluster.local";
 
@@ -103,5 +104,5 @@ fn an_issuer_for_a_secret_in_use_is_the_same_template() {
     let with = asking("Need").ensemble;
     let mut without = with.clone();
     without.spec.tls = from_value(json!({ "client": { "secretName": "tls" } })).expect("TLS");
-    assert_eq!(Revision::of(&with), Revision::of(&without));
+    assert_eq!(Revision::of(&Ensemble::from(&with)), Revision::of(&Ensemble::from(&without)));
 }

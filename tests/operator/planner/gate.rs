@@ -1,7 +1,7 @@
 //! The gate before a live member: one case an arm. Each ensemble is healthy but for one thing, has an edit to roll out,
 //! and must leave every member alone and say why; without that one thing the rollout starts.
 
-use zk_plan::{MemberId, Revision, Role};
+use zk_plan::{Ensemble, MemberId, Revision, Role};
 
 use crate::fake::{Fake, Quality, State, ensemble};
 
@@ -36,7 +36,7 @@ const CASES: &[Case] = &[
     Case {
         voters: 5,
         fault: |fake| {
-            let target = Revision::of(&fake.ensemble);
+            let target = Revision::of(&Ensemble::from(&fake.ensemble));
             let member = fake.member(3);
             (member.revision, member.state) = (target, State::Looking);
         },
@@ -45,7 +45,7 @@ const CASES: &[Case] = &[
     Case {
         voters: 5,
         fault: |fake| {
-            let target = Revision::of(&fake.ensemble);
+            let target = Revision::of(&Ensemble::from(&fake.ensemble));
             let member = fake.member(3);
             member.revision = target;
             member.lie =
@@ -56,7 +56,7 @@ const CASES: &[Case] = &[
     Case {
         voters: 5,
         fault: |fake| {
-            let target = Revision::of(&fake.ensemble);
+            let target = Revision::of(&Ensemble::from(&fake.ensemble));
             let member = fake.member(3);
             (member.revision, member.boot) = (target, 99);
         },

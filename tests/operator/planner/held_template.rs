@@ -1,9 +1,10 @@
 //! Tests which template a StatefulSet holds: it must create lost members from the template that the planner wants.
 
 use zk_plan::template::objects::Component;
-use zk_plan::{HeldTemplate, MemberId, PendingRestarts, Plan, Revision, Step};
+use zk_plan::{Ensemble, HeldTemplate, MemberId, PendingRestarts, Revision, Step};
 
 use crate::fake::{Fake, Quality, State, ensemble};
+use crate::planned::Plan;
 
 /// The set of the voters.
 struct Set {
@@ -13,7 +14,7 @@ struct Set {
 
 impl Set {
     fn of(fake: &Fake) -> Self {
-        Self { pending: PendingRestarts::default(), held: Revision::of(&fake.ensemble) }
+        Self { pending: PendingRestarts::default(), held: Revision::of(&Ensemble::from(&fake.ensemble)) }
     }
 
     /// Runs a reconcile and sets the held template. Checks that members are created from the template that the set holds.

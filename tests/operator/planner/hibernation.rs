@@ -2,8 +2,8 @@
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use zk_crd::{ConditionType, Reason};
-use zk_plan::status::last_copy;
 use zk_plan::status::summary::{self, Severity};
+use zk_plan::status::{AdapterFindings, AgentFinding, last_copy};
 use zk_plan::{MemberId, Timestamp, Zxid};
 
 use crate::fake::{Fake, Quality, ensemble};
@@ -53,18 +53,21 @@ fn only_a_confirmed_last_copy_leaves_the_status() {
         let status = fake.ensemble.status.as_mut().expect("a status");
         status.set(ConditionType::BackupHealthy, (Some(true), Reason::AsExpected, ""), None, Time(fake.now));
         (fake.spec().hibernate, fake.last_copy) = (true, passes);
-        let (mut status, observed) = (fake.run(1).status, fake.observe());
-        assert_eq!(last_copy::is_awaited(&status), passes > 0);
+        let (mut planned, observed) = (fake.run(1), fake.observe());
+        assert_eq!(planned.draft.awaits_last_copy(), passes > 0);
+        let before = zk_plan::PlannerMemory::read(&planned.status).reported;
         let logged = observed
             .members
             .values()
             .filter_map(|member| Some(member.server_status.as_ref()?.zxid_logged))
             .max();
-        let backup = status.backup.get_or_insert_default();
+        let backup = planned.memory.backup.get_or_insert_default();
         backup.last_zxid = logged.map(|zxid| Zxid(zxid.0 - i64::from(!has_all)).to_string());
         backup.last_archived_time = Timestamp::from_second(fake.now.as_second() - age).ok().map(Time);
-        last_copy::confirm(&mut status, &observed);
-        fake.ensemble.status = Some(status);
+        let agent = last_copy::is_confirmed(backup, &before, &observed, fake.now)
+            .then_some(AgentFinding::LastCopyConfirmed);
+        fake.ensemble.status =
+            Some(planned.status(&AdapterFindings { refusal: None, agent }, Some(&planned.status)));
         let lines = summary::lines(&fake.run(100).status, "kubectl", fake.now);
         assert_eq!(
             lines.iter().any(|(_, line)| line.contains("only on the volumes")),

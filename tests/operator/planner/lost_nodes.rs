@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use zk_crd::{ConditionType, Phase, RECOVER};
 use zk_plan::volumes::lost_pods::{remember, replaced_at};
-use zk_plan::{MemberId, Plan, Revision};
+use zk_plan::{Ensemble, MemberId, Revision};
 
 use crate::fake::{Fake, Quality, ensemble};
+use crate::planned::Plan;
 
 fn reason(planned: &Plan, kind: ConditionType) -> (&str, &str) {
     let condition = planned.status.condition(kind).expect("every condition is computed");
@@ -88,7 +89,7 @@ fn a_lost_majority_is_recovered_while_pods_of_lost_nodes_are_left() {
     }
     fake.run(60);
     assert_eq!(fake.synced(), 4, "{:#?}", fake.log);
-    assert_eq!(fake.members[&MemberId(1)].revision, Revision::of(&fake.ensemble));
+    assert_eq!(fake.members[&MemberId(1)].revision, Revision::of(&Ensemble::from(&fake.ensemble)));
 }
 
 /// Fault: the status and `recover` waited for the toleration of 300 s, the grace period, and a minute without a leader.
@@ -136,14 +137,14 @@ fn a_rollout_waits_for_a_member_that_could_not_start_again() {
         fake.disks.are_local = true;
         fake.member(2).node_problem = Some("is being removed");
         fake.annotate(zk_crd::RESTARTED_AT, &fake.now.to_string());
-        let summary = fake.run(60).summary;
+        let summary = fake.run(60).summary.clone();
         assert!(
             summary.contains("zoo-2 must wait: its volume is on a node that takes no new pod"),
             "{summary}"
         );
         assert_eq!(fake.synced(), 3);
         remedy(&mut fake);
-        let summary = fake.run(150).summary;
+        let summary = fake.run(150).summary.clone();
         assert!(fake.done(), "{summary}");
     }
 }

@@ -145,7 +145,6 @@ fn the_last_commit_of_a_stored_status_without_that_field_counts() {
         let status = fake.ensemble.status.as_mut().expect("a status");
         (status.last_commit, status.awaited_zxid, status.zxid) =
             (None, awaited.map(str::to_owned), Some(zxid.to_owned()));
-        zk_plan::stored_status::update(status);
         assert_eq!(reconcile(&mut fake, [LOOKING; 3]).awaited_zxid, None);
         assert_eq!(loss(&mut fake, [PASSED; 3]).as_deref(), Some(COMMITTED));
     }

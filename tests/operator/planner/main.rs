@@ -20,6 +20,7 @@ mod memory;
 mod migration;
 mod neighbours;
 mod placement;
+mod planned;
 mod problems;
 mod progress;
 mod random;

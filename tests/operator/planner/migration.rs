@@ -1,12 +1,13 @@
 //! The promotion loses no write, and waits while the old ensemble may run.
 
+use crate::planned::{Plan, plan};
 use serde_json::json;
 use zk_crd::ZkEnsemble;
 use zk_member_api::{Source, SourceServer, SourceSummary};
 use zk_plan::volumes::old_volumes;
 use zk_plan::{
-    Layout, MemberId, Observed, ObservedMember, Plan, Process, Revision, Role, ServerStatus, Step, Timestamp,
-    Zxid, plan,
+    Ensemble, Layout, MemberId, Observed, ObservedMember, Process, Revision, Role, ServerStatus, Step,
+    Timestamp, Zxid,
 };
 
 struct World {
@@ -31,7 +32,7 @@ fn stopped(zxids: &[i64]) -> World {
             zxid_logged: Zxid(*zxid),
             ..ServerStatus::default()
         };
-        let (revision, created_at) = (Revision::of(&ensemble), Timestamp::UNIX_EPOCH);
+        let (revision, created_at) = (Revision::of(&Ensemble::from(&ensemble)), Timestamp::UNIX_EPOCH);
         let member = ObservedMember {
             too_old: None,
             uid: String::new(),
@@ -137,7 +138,7 @@ fn the_newest_member_leads_whichever_steps_fail() {
         let done = (0..60).any(|_| {
             // The operator may restart between any two reconciles.
             world.ensemble.status = None;
-            let steps = world.plan().steps;
+            let steps = world.plan().steps.clone();
             if matches!(steps[..], [Step::Record { begun: true, .. }]) {
                 return true;
             }
@@ -191,7 +192,7 @@ fn only_a_member_that_is_overdue_gets_the_advice_to_delete_its_pvcs() {
         let mut world = stopped(&[5, 5, 5]);
         let member = world.observed.members.get_mut(&MemberId(83)).expect("a member");
         (member.server_status, member.created_at) = (None, Timestamp::from_second(-age).expect("a time"));
-        let summary = world.plan().summary;
+        let summary = world.plan().summary.clone();
         assert!(summary.contains("zoo-2 does not answer"), "{summary}");
         assert_eq!(summary.contains("delete its PVCs"), advised, "{summary}");
     }
@@ -215,7 +216,7 @@ fn fenced_members_follow_again_if_an_old_voter_returns() {
     world.plan().steps.iter().for_each(|step| world.take(step));
     world.old().answers = true;
     for id in [82, 81, 83] {
-        let steps = world.plan().steps;
+        let steps = world.plan().steps.clone();
         assert!(matches!(steps[..], [Step::Unfence { member, .. }] if member.0 == id), "{steps:?}");
         world.take(&steps[0]);
     }

@@ -1,9 +1,10 @@
 //! Tests where voters run, and the requests that move a member or the lead.
 
 use zk_crd::{ConditionType, LEAD, MOVE, RESYNC, Reason, RequestState};
-use zk_plan::{MemberId, NodeCapacity, Plan, Volume};
+use zk_plan::{MemberId, NodeCapacity, Volume};
 
 use crate::fake::{Fake, ensemble};
+use crate::planned::Plan;
 
 fn cluster(voters: i32, spare_nodes: usize) -> Fake {
     let mut fake = Fake::settled(ensemble(voters, 0));

@@ -1,9 +1,13 @@
 //! Each problem is listed once, whether the planner or an adapter finds it, and the summary has one line for it.
 
 use zk_crd::{ConditionType, PAUSE, Reason, ZkEnsembleStatus};
-use zk_plan::status::{adapter, kinds, summary};
+use zk_plan::status::{AdapterFindings, Refusal, summary};
 
 use crate::fake::{Fake, Quality, ensemble};
+
+fn refused(refusal: Refusal) -> AdapterFindings {
+    AdapterFindings { refusal: Some(refusal), agent: None }
+}
 
 fn reasons(status: &ZkEnsembleStatus) -> Vec<&str> {
     status.problems.iter().map(|problem| problem.reason.as_str()).collect()
@@ -26,8 +30,7 @@ fn with_refused_template() -> Fake {
 fn a_stalled_rollout_is_one_problem_that_has_what_the_adapter_adds() {
     let mut fake = Fake::settled(ensemble(3, 0));
     fake.edit(2001, Quality::Crashes);
-    let mut status = fake.run(100).status;
-    adapter::explain_progress(&mut status, "the budget refuses");
+    let status = fake.run(100).status(&refused(Refusal::Other("the budget refuses".to_owned())), None);
 
     let stalls: Vec<_> =
         status.problems.iter().filter(|problem| problem.because(Reason::RolloutStalled)).collect();
@@ -59,9 +62,8 @@ fn a_problem_of_an_adapter_sets_its_condition_and_keeps_its_start() {
     let mut starts = Vec::new();
     for _ in 0..2 {
         let before = fake.ensemble.status.clone();
-        let mut status = fake.run(5).status;
-        adapter::report(&mut status, Reason::NameTaken, "the name is taken", before.as_ref(), fake.now);
-        kinds::complete(&mut status, before.as_ref(), fake.now);
+        let taken = Refusal::NameTaken { message: "the name is taken".to_owned(), has_begun: true };
+        let status = fake.run(5).status(&refused(taken), before.as_ref());
 
         assert!(status.is_false(ConditionType::Ready) && status.problems[0].urgent);
         assert_eq!(reasons(&status), ["NameTaken"]);
@@ -87,13 +89,13 @@ fn a_refusal_has_one_line_whatever_the_rollout_does() {
     rolling.edit(2001, Quality::Good);
 
     for mut fake in [Fake::settled(ensemble(3, 0)), rolling, with_refused_template()] {
-        let planned = fake.run(3).status;
-        let mut refused = planned.clone();
-        adapter::report_refusal(&mut refused, "no quota".to_owned());
-        assert_eq!(mentions(&fake, &refused, "no quota"), 1, "{refused:?}");
+        let planned = fake.run(3);
+        let over_quota = planned.status(&refused(Refusal::Other("no quota".to_owned())), None);
+        assert_eq!(mentions(&fake, &over_quota, "no quota"), 1, "{over_quota:?}");
 
         // A missing permission stays out of `Progressing`.
-        let forbidden = ZkEnsembleStatus { refusal: Some("no permission".to_owned()), ..planned };
+        let forbidden =
+            planned.status(&refused(Refusal::MissingPermission("no permission".to_owned())), None);
         assert_eq!(mentions(&fake, &forbidden, "Refused: no permission"), 1);
     }
 }

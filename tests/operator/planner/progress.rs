@@ -2,11 +2,12 @@
 //! ends its cause, so the status never names it again. Mutants show that the oracle can fail.
 
 use zk_crd::{ConditionType, Phase, RESYNC, ResyncPolicy, ZkEnsemble};
-use zk_plan::{DiskState, MemberId, Observed, Plan, Step, Timestamp, plan};
+use zk_plan::{DiskState, MemberId, Observed, Step, Timestamp};
 
 use crate::beginnings::all_server_statuses;
 use crate::disk::{GI, with_volumes};
 use crate::fake::{Fake, Mutant, Quality, ensemble};
+use crate::planned::{Plan, plan};
 use crate::rollout_mutants::failure;
 
 /// Ticks for which a user sees a command before giving it.

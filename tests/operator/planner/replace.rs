@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use zk_crd::{ConditionType, REPLACE, RequestState};
-use zk_plan::{History, MemberId, Plan, Volume};
+use zk_plan::{History, MemberId, Volume};
 
 use crate::fake::{Fake, ensemble};
+use crate::planned::Plan;
 use crate::progress::repair_by_status;
 
 /// Members with volumes on their own nodes.

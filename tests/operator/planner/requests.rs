@@ -1,9 +1,10 @@
 //! Tests requests by annotation: fences, and the recovery from one copy after a majority lost its data.
 
 use zk_crd::{FENCE, RECOVER, RESYNC, RequestState, ResyncPolicy};
-use zk_plan::{MemberId, Plan};
+use zk_plan::MemberId;
 
 use crate::fake::{Fake, ensemble};
+use crate::planned::Plan;
 use crate::progress::repair_by_status;
 
 /// The state of the only request.

@@ -1,9 +1,10 @@
 //! Tests members with wrong data or damaged files: which ones resync, and which ones never do.
 
 use zk_crd::{ConditionType, FENCE, LEAD, Phase, RECOVER, RESYNC, RequestState, ResyncPolicy};
-use zk_plan::{MemberId, Plan, ResyncPhase, Revision};
+use zk_plan::{Ensemble, MemberId, ResyncPhase, Revision};
 
 use crate::fake::{Fake, Quality, State, Store, ensemble};
+use crate::planned::Plan;
 
 fn told(planned: &Plan, kind: ConditionType) -> (&str, &str, &str) {
     let condition = planned.status.condition(kind).expect("every condition is computed");
@@ -514,7 +515,7 @@ fn a_manual_policy_waits_with_data_of_no_use_too() {
 fn two_members_that_need_data_do_not_wait_for_each_other() {
     for proven in [true, false] {
         let mut fake = Fake::settled(ensemble(3, 1));
-        let old = Revision::of(&fake.ensemble);
+        let old = Revision::of(&Ensemble::from(&fake.ensemble));
         let mut target = fake.edit(2000, Quality::Good);
         fake.run(200);
         assert!(fake.done(), "{}", fake.picture());

@@ -5,9 +5,10 @@ use k8s_openapi::apimachinery::pkg::api::resource::Quantity as Amount;
 use k8s_openapi::jiff::SignedDuration;
 use zk_crd::{APPROVE, ConditionType, PAUSE, Phase, RESTARTED_AT, ZkEnsemble};
 use zk_plan::status::summary::{self, Severity};
-use zk_plan::{MemberId, NO_LEADER_GRACE_SECONDS, Plan, Revision, Step, plan};
+use zk_plan::{Ensemble, MemberId, NO_LEADER_GRACE_SECONDS, Revision, Step};
 
 use crate::fake::{Fake, Quality, State, TICK, ensemble};
+use crate::planned::{Plan, plan};
 
 fn reason(planned: &Plan, kind: ConditionType) -> String {
     planned.status.condition(kind).expect("every condition is computed").reason.clone()
@@ -232,7 +233,7 @@ fn approve(fake: &mut Fake, revision: &str) {
 #[test]
 fn a_paused_rollout_restarts_no_member_and_starts_who_is_missing_as_it_was() {
     let mut fake = Fake::settled(ensemble(3, 0));
-    let before = Revision::of(&fake.ensemble);
+    let before = Revision::of(&Ensemble::from(&fake.ensemble));
     fake.spec().rollout.paused = true;
     fake.edit(2000, Quality::Good);
     fake.delete(MemberId(3));
@@ -277,9 +278,9 @@ fn the_revision_depends_on_what_a_process_is_started_with_and_on_nothing_else() 
     let revision = |change: &dyn Fn(&mut ZkEnsemble)| {
         let mut changed = base.clone();
         change(&mut changed);
-        Revision::of(&changed)
+        Revision::of(&Ensemble::from(&changed))
     };
-    let same = Revision::of(&base);
+    let same = Revision::of(&Ensemble::from(&base));
     assert_eq!(revision(&|e| e.spec.rollout.settle_seconds = 99), same);
     assert_eq!(revision(&|e| e.spec.storage.size = "20Gi".to_owned()), same);
     assert_eq!(revision(&|e| e.spec.replicas = 5), same);

@@ -7,13 +7,14 @@ use std::panic::{UnwindSafe, catch_unwind};
 
 use zk_crd::{ResyncPolicy, ZkEnsemble};
 use zk_plan::{
-    MemberId, Observed, Plan, Process, ResyncPhase, ResyncReport, Revision, Role, ServerStatus, Step,
-    Timestamp, plan,
+    Ensemble, MemberId, Observed, Process, ResyncPhase, ResyncReport, Revision, Role, ServerStatus, Step,
+    Timestamp,
 };
 
 use self::Wrong::{Decides, Reads};
 use crate::beginnings::all_server_statuses;
 use crate::fake::{Fake, Mutant, Quality, State, Store, ensemble};
+use crate::planned::{Plan, plan};
 use crate::walk::{SEEDS, walk};
 
 // The checks, each by a part of its message.
@@ -120,7 +121,7 @@ fn hasty(less: i32, ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) 
 
 fn each_reconcile_counts_twice(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) -> Plan {
     let mut observed = observed.clone();
-    observed.update_history(ensemble, now);
+    observed.update_history(&Ensemble::from(ensemble), now);
     plan(ensemble, &observed, now)
 }
 
@@ -210,7 +211,7 @@ fn bad_sidecar(fake: &mut Fake) {
 
 /// No member finds the others, and a new template would help.
 fn outage(fake: &mut Fake) {
-    fake.quality.insert(Revision::of(&fake.ensemble), Quality::Loner);
+    fake.quality.insert(Revision::of(&Ensemble::from(&fake.ensemble)), Quality::Loner);
     fake.edit(2000, Quality::Good);
     (1..=3).for_each(|id| fake.hang(MemberId(id), 0));
     fake.pass();
@@ -230,7 +231,7 @@ fn silence(fake: &mut Fake) {
 }
 
 fn silence_with_bad_sidecars(fake: &mut Fake) {
-    fake.quality.insert(Revision::of(&fake.ensemble), Quality::BadSidecar);
+    fake.quality.insert(Revision::of(&Ensemble::from(&fake.ensemble)), Quality::BadSidecar);
     silence(fake);
 }
 
@@ -238,7 +239,7 @@ fn silence_with_bad_sidecars(fake: &mut Fake) {
 fn silent_only_voter(fake: &mut Fake) {
     fake.spec().replicas = 1;
     fake.run_until(|fake| fake.members.len() == 2 && fake.done());
-    let old = Revision::of(&fake.ensemble);
+    let old = Revision::of(&Ensemble::from(&fake.ensemble));
     fake.edit(2000, Quality::Loner);
     fake.run_until(|fake| is_new(fake, 101));
     fake.quality.insert(old, Quality::BadSidecar);
@@ -249,7 +250,7 @@ fn silent_only_voter(fake: &mut Fake) {
 fn stuck_copy(fake: &mut Fake) {
     fake.spec().rollout.progress_deadline_seconds = 61;
     fake.spec().resync.policy = ResyncPolicy::Manual;
-    fake.quality.insert(Revision::of(&fake.ensemble), Quality::Loner);
+    fake.quality.insert(Revision::of(&Ensemble::from(&fake.ensemble)), Quality::Loner);
     let (target, resync) = (fake.edit(2000, Quality::Loner), Some((ResyncPhase::Syncing, fake.now)));
     let copies = fake.member(3);
     (copies.state, copies.store) = (State::Looking, Store { no_history: true, resync, ..Store::default() });
@@ -288,7 +289,7 @@ fn stuck_copy_beside_an_orphan(fake: &mut Fake) {
 fn a_broken_member_proves_the_template_that_a_stuck_copy_needs() {
     let mut fake = Fake::settled(ensemble(3, 1));
     stuck_copy_beside_an_orphan(&mut fake);
-    fake.quality.insert(Revision::of(&fake.ensemble), Quality::Good);
+    fake.quality.insert(Revision::of(&Ensemble::from(&fake.ensemble)), Quality::Good);
     fake.run_until(|fake| fake.members[&MemberId(3)].state == State::Synced);
 }
 
@@ -413,7 +414,7 @@ fn all_restart_at_once(ensemble: &ZkEnsemble, observed: &Observed, now: Timestam
 /// The observer is down, so no other member may stop. The reason says that a user asked.
 fn fence_without_a_request(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) -> Plan {
     let steps = vec![Step::Fence { member: MemberId(2), reason: "asked for by a user".to_owned() }];
-    Plan { steps, ..plan(ensemble, observed, now) }
+    plan(ensemble, observed, now).with_steps(steps)
 }
 
 fn only_member_2_has_room(fake: &mut Fake) {
@@ -430,7 +431,7 @@ fn leader_is_removed_while_all_disks_are_low(fake: &mut Fake) {
 fn leader_resigns_at_once(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) -> Plan {
     let reason = "a mutant decided it".to_owned();
     let steps = vec![Step::Resign { member: MemberId(3), successor: MemberId(1), reason }];
-    Plan { steps, ..plan(ensemble, observed, now) }
+    plan(ensemble, observed, now).with_steps(steps)
 }
 
 fn member_3_takes_over(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) -> Plan {

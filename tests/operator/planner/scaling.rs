@@ -1,10 +1,11 @@
 //! Tests scaling: the order in which members join and leave.
 
 use zk_crd::ConditionType;
-use zk_plan::{History, MemberId, Plan, Revision, Zxid};
+use zk_plan::{Ensemble, History, MemberId, Revision, Zxid};
 
 use crate::disk::{GI, with_volumes};
 use crate::fake::{Fake, Quality, State, ensemble};
+use crate::planned::Plan;
 
 /// A settled ensemble that is asked to have this many voters and observers instead.
 fn resized(from: (i32, i32), to: (i32, i32)) -> Fake {
@@ -30,7 +31,8 @@ fn one_becomes_three_by_way_of_observers_and_keeps_its_data() {
     let mut fake = resized((1, 0), (3, 0));
     fake.member(1).store.data = 7;
     fake.run(150);
-    let start = |id: u64| format!("start zoo-{id} at revision {}", Revision::of(&fake.ensemble));
+    let start =
+        |id: u64| format!("start zoo-{id} at revision {}", Revision::of(&Ensemble::from(&fake.ensemble)));
     assert_eq!(
         fake.admin_actions(),
         [
@@ -232,7 +234,8 @@ fn plans_hold_newcomers_until_they_are_members_and_leavers_until_they_are_stoppe
     let planned = fake.pass();
     let ids = |planned: &Plan| planned.objects.members.iter().map(|member| member.id.0).collect::<Vec<_>>();
     assert_eq!(ids(&planned), [1, 2, 3, 4]);
-    let [newcomer, old] = [4, 3].map(|id| planned.objects.zoo_cfg(&fake.ensemble, MemberId(id)));
+    let [newcomer, old] =
+        [4, 3].map(|id| planned.objects.zoo_cfg(&Ensemble::from(&fake.ensemble), MemberId(id)));
     assert!(newcomer.contains("\nserver.4=127.0.0.1:2384:2484:observer;127.0.0.1:2184\n"));
     assert!(!old.contains("server.4="), "no other member knows of it yet: {old}");
     fake.run(200);
@@ -240,7 +243,7 @@ fn plans_hold_newcomers_until_they_are_members_and_leavers_until_they_are_stoppe
     let planned = fake.pass();
     assert_eq!(ids(&planned), [1, 2, 3, 4, 5]);
     assert_eq!(ids(&fake.run(60)), [1, 2, 3]);
-    assert_eq!(planned.objects.revision, Revision::of(&fake.ensemble));
+    assert_eq!(planned.objects.revision, Revision::of(&Ensemble::from(&fake.ensemble)));
 }
 
 /// Fault: all other voters left while the member that stays was an observer, and a single voter cannot promote one.
@@ -304,7 +307,7 @@ fn the_wait_for_a_new_member_quotes_why_it_does_not_run() {
     fake.run(2);
     fake.member(4).state = State::Dead(100_000);
 
-    let summary = fake.run(10).summary;
+    let summary = fake.run(10).summary.clone();
 
     assert!(summary.contains("has yet to answer: it does not run: exited with 1"), "{summary}");
 }

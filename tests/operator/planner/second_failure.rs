@@ -3,10 +3,11 @@
 
 use zk_crd::{RESYNC, ZkEnsemble};
 use zk_member_api::RetainedDataStatus;
-use zk_plan::{History, MemberId, Observed, Plan, ServerStatus, Timestamp, plan};
+use zk_plan::{History, MemberId, Observed, ServerStatus, Timestamp};
 
 use crate::disk::with_volumes;
 use crate::fake::{Fake, Mutant, State, TICK};
+use crate::planned::{Plan, plan};
 use crate::progress::repair_by_status;
 use crate::random::Random;
 use crate::rollout_mutants::failure;

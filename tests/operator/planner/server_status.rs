@@ -2,8 +2,8 @@
 
 use zk_crd::{ZkEnsemble, strict};
 use zk_plan::{
-    DiskState, Layout, MemberData, MemberId, Membership, Objects, ResyncPhase, Revision, Role, SelfCheck,
-    ServerStatus, Zxid,
+    DiskState, Ensemble, Layout, MemberData, MemberId, Membership, Objects, ResyncPhase, Revision, Role,
+    SelfCheck, ServerStatus, Zxid,
 };
 
 const ANSWER: &str = r#"{"command":"member","error":null,"version":"0.4.0","boot_id":"a1","my_id":1,"role":"leader",
@@ -58,7 +58,12 @@ fn with_observer() -> ZkEnsemble {
 
 fn objects(layout: &Layout) -> Objects {
     let ensemble = with_observer();
-    Objects::of(&ensemble, Revision::of(&ensemble), &Membership::wanted(&ensemble.spec), layout)
+    Objects::of(
+        &ensemble,
+        Revision::of(&Ensemble::from(&ensemble)),
+        &Membership::wanted(&ensemble.spec),
+        layout,
+    )
 }
 
 #[test]
@@ -87,14 +92,14 @@ peerType=observer
 server.1=127.0.0.1:2381:2481:participant;127.0.0.1:2181
 server.101=127.0.0.1:2391:2491:observer;127.0.0.1:2191
 ";
-    assert_eq!(objects.zoo_cfg(&with_observer(), MemberId(101)), expected);
+    assert_eq!(objects.zoo_cfg(&Ensemble::from(&with_observer()), MemberId(101)), expected);
 }
 
 #[test]
 fn on_a_cluster_members_are_known_by_host_name() {
     let layout = Layout::Cluster { namespace: "prod".to_owned(), domain: "cluster.local".to_owned() };
     let objects = objects(&layout);
-    let cfg = &objects.zoo_cfg(&with_observer(), MemberId(1));
+    let cfg = &objects.zoo_cfg(&Ensemble::from(&with_observer()), MemberId(1));
     for line in [
         "server.1=zoo-0.zoo-headless.prod.svc.cluster.local:2888:3888:participant;0.0.0.0:2181",
         "server.101=zoo-observer-0.zoo-headless.prod.svc.cluster.local:2888:3888:observer;0.0.0.0:2181",

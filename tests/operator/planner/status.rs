@@ -1,9 +1,10 @@
 //! Tests that the status claims only what members reported, and that a user can wait for its conditions.
 
 use zk_crd::{ConditionType, Reason};
-use zk_plan::{Digest, Plan, ServerStatus, Zxid};
+use zk_plan::{Digest, ServerStatus, Zxid};
 
 use crate::fake::{Fake, Quality, State, TICK, ensemble};
+use crate::planned::Plan;
 
 /// Status and reason of a condition.
 fn status_and_reason(planned: &Plan, kind: ConditionType) -> (&str, &str) {
@@ -219,7 +220,7 @@ fn only_a_lasting_election_is_an_outage_and_it_revives_no_mismatch() {
     for (ms_ago, expected) in [(500, &[][..]), (5000, &["NoLeader"])] {
         let mut observed = fake.observe();
         leave(&mut observed, ms_ago);
-        let status = zk_plan::plan(&fake.ensemble, &observed, fake.now).status;
+        let status = crate::planned::plan(&fake.ensemble, &observed, fake.now).status;
         assert_eq!(status.problems.iter().map(|it| &it.reason).collect::<Vec<_>>(), expected);
         assert_eq!(status.is_true(ConditionType::Available), expected.is_empty());
     }

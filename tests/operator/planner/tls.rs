@@ -2,7 +2,7 @@
 //! members can connect to one another while the ensemble has a leader.
 
 use zk_crd::{ConditionType, Phase};
-use zk_plan::{MemberId, Revision, TransitionLevel, TransitionStage};
+use zk_plan::{Ensemble, MemberId, Revision, TransitionLevel, TransitionStage};
 
 use crate::fake::{Fake, Quality, ensemble, quorum_tls};
 
@@ -29,7 +29,7 @@ fn arrive(fake: &mut Fake) -> Vec<TransitionLevel> {
 #[test]
 fn members_come_to_tls_and_back_in_three_rolling_restarts_each() {
     let mut fake = Fake::settled(ensemble(3, 1));
-    let before = Revision::of(&fake.ensemble);
+    let before = Revision::of(&Ensemble::from(&fake.ensemble));
     fake.spec().tls = Some(quorum_tls("zoo-tls"));
     assert_eq!(arrive(&mut fake), TransitionLevel::ALL[1..]);
     let restarted = fake.restarted();
@@ -44,7 +44,7 @@ fn members_come_to_tls_and_back_in_three_rolling_restarts_each() {
     // Nothing names the Secret any more, and members need it to the last step.
     fake.spec().tls = None;
     let planned = fake.pass();
-    let settings = planned.objects.zoo_cfg(&fake.ensemble, MemberId(1));
+    let settings = planned.objects.zoo_cfg(&Ensemble::from(&fake.ensemble), MemberId(1));
     assert!(settings.contains("\nssl.quorum.keyStore.location=/secrets/zoo-tls/tls.crt\n"), "{settings}");
     assert_eq!(
         arrive(&mut fake),
@@ -83,7 +83,8 @@ fn an_edit_that_is_undone_halfway_leads_back_from_there() {
 fn a_certificate_of_no_use_stops_the_way_at_the_first_member() {
     let mut fake = Fake::settled(ensemble(3, 0));
     fake.spec().tls = Some(quorum_tls("zoo-tls"));
-    let dials = Revision::at(&fake.ensemble, TransitionStage::tls(TransitionLevel::Preferred));
+    let dials =
+        Revision::at(&Ensemble::from(&fake.ensemble), TransitionStage::tls(TransitionLevel::Preferred));
     fake.quality.insert(dials.clone(), Quality::Loner);
     fake.spec().rollout.progress_deadline_seconds = 60;
     let planned = fake.run(200);
@@ -160,11 +161,11 @@ fn a_secret_that_no_member_took_part_with_is_not_the_way_back() {
         if missing {
             fake.missing_secrets = vec!["b".to_owned()];
         }
-        fake.quality.insert(Revision::of(&fake.ensemble), Quality::Loner);
+        fake.quality.insert(Revision::of(&Ensemble::from(&fake.ensemble)), Quality::Loner);
         fake.run(40);
         assert_eq!(fake.synced(), if missing { 3 } else { 2 });
         fake.spec().tls = None;
-        let settings = fake.pass().objects.zoo_cfg(&fake.ensemble, MemberId(1));
+        let settings = fake.pass().objects.zoo_cfg(&Ensemble::from(&fake.ensemble), MemberId(1));
         assert!(settings.contains("\nssl.quorum.keyStore.location=/secrets/a/tls.crt\n"), "{settings}");
         assert_eq!(
             arrive(&mut fake),
@@ -178,7 +179,10 @@ fn a_secret_that_no_member_took_part_with_is_not_the_way_back() {
 fn who_takes_tls_out_rescues_an_ensemble_that_it_broke() {
     let mut fake = protected();
     for step in [TransitionLevel::Preferred, TransitionLevel::Required] {
-        fake.quality.insert(Revision::at(&fake.ensemble, TransitionStage::tls(step)), Quality::Loner);
+        fake.quality.insert(
+            Revision::at(&Ensemble::from(&fake.ensemble), TransitionStage::tls(step)),
+            Quality::Loner,
+        );
     }
     for id in [1, 2, 3] {
         fake.crash(MemberId(id), 1);
@@ -209,12 +213,12 @@ fn rescued(observers: i32) -> Fake {
     zoo.spec.tls = Some(quorum_tls("a"));
     let mut fake = Fake::settled(zoo);
     fake.wanted().observers.into_iter().for_each(|id| fake.lose_node(id));
-    let broken = Revision::of(&fake.ensemble);
+    let broken = Revision::of(&Ensemble::from(&fake.ensemble));
     fake.quality.insert(broken.clone(), Quality::Loner);
     fake.crash(MemberId(1), 1);
     fake.run(40);
     fake.spec().tls = None;
-    fake.quality.insert(Revision::of(&fake.ensemble), Quality::BadSidecar);
+    fake.quality.insert(Revision::of(&Ensemble::from(&fake.ensemble)), Quality::BadSidecar);
     fake.run_until(|fake| fake.leader.is_some());
     let completed = fake.run(2).status.rollout.last_completed;
     assert_eq!((level(&fake, 1), completed.as_deref()), (TransitionLevel::Off, Some(broken.as_str())));

@@ -1,7 +1,7 @@
 //! Servers and stored statuses from before 0.4.0.
 
 use zk_crd::{ConditionType, Reason, ZkEnsembleStatus};
-use zk_plan::{ObservedMember, Revision, stored_status};
+use zk_plan::{Ensemble, ObservedMember, PlannerMemory, Revision};
 
 use crate::fake::{Fake, Quality, ensemble};
 
@@ -63,7 +63,7 @@ fn an_old_version_in_the_spec_restarts_no_member_unless_an_image_overrides_it() 
 fn an_old_image_reaches_one_member_and_can_be_taken_back() {
     let mut fake = Fake::settled(ensemble(3, 0));
     fake.misreading = Some(|observed| {
-        let working = Revision::of(&ensemble(3, 0));
+        let working = Revision::of(&Ensemble::from(&ensemble(3, 0)));
         observed.members.values_mut().filter(|member| member.revision != working).for_each(make_old);
     });
 
@@ -79,7 +79,7 @@ fn an_old_image_reaches_one_member_and_can_be_taken_back() {
 
 #[test]
 fn a_stored_status_loses_only_a_template_that_this_operator_cannot_compute() {
-    let completed = Fake::settled(ensemble(3, 0)).pass().status.clone();
+    let completed = Fake::settled(ensemble(3, 0)).pass().status;
     for (release, is_kept) in [
         (None, false),
         (Some("0.1.0-287d86daca"), false),
@@ -89,12 +89,11 @@ fn a_stored_status_loses_only_a_template_that_this_operator_cannot_compute() {
     ] {
         let mut stored = completed.clone();
         stored.rollout.last_completed_release = release.map(str::to_owned);
-        let mut read = stored.clone();
 
-        stored_status::update(&mut read);
+        let read = PlannerMemory::read(&stored).rollout;
 
-        assert_eq!(read == stored, is_kept, "{release:?}");
-        assert_eq!(read.rollout.last_completed.is_some(), is_kept, "{release:?}");
-        assert_eq!(read.rollout.joined_revisions.is_empty(), !is_kept, "{release:?}");
+        assert_eq!(read.completed.is_some(), is_kept, "{release:?}");
+        assert_eq!(read.completed_base.is_some(), is_kept, "{release:?}");
+        assert_eq!(read.joined.is_empty(), !is_kept, "{release:?}");
     }
 }

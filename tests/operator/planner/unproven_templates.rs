@@ -2,14 +2,14 @@
 //! the others.
 
 use zk_crd::{ConditionType, Phase};
-use zk_plan::{MemberId, ResyncPhase, Revision};
+use zk_plan::{Ensemble, MemberId, ResyncPhase, Revision};
 
 use crate::fake::{Fake, Quality, State, ensemble};
 
 /// An ensemble in which member 2 runs a new template, answers, and never joins.
 fn tried(voters: i32) -> (Fake, Revision) {
     let mut fake = Fake::settled(ensemble(voters, 0));
-    let before = Revision::of(&fake.ensemble);
+    let before = Revision::of(&Ensemble::from(&fake.ensemble));
     fake.edit(2001, Quality::Loner);
     fake.run(10);
     assert_eq!((fake.restarted(), fake.members[&MemberId(2)].state), (vec![2], State::Looking));
@@ -95,7 +95,7 @@ fn a_process_that_ended_once_is_left_to_its_keeper_and_one_that_keeps_ending_is_
 #[test]
 fn a_member_lost_while_the_rollout_is_stalled_starts_from_the_last_completed_template() {
     let mut fake = Fake::settled(ensemble(3, 0));
-    let before = Revision::of(&fake.ensemble);
+    let before = Revision::of(&Ensemble::from(&fake.ensemble));
     fake.edit(2001, Quality::Crashes);
     let planned = fake.run(60);
     assert_eq!(planned.status.rollout.phase, Phase::Stalled);
@@ -133,7 +133,7 @@ fn a_member_lost_after_one_joined_with_the_template_starts_from_it() {
 #[test]
 fn before_any_rollout_was_complete_a_lost_member_starts_as_those_that_joined() {
     let mut fake = Fake::new(ensemble(5, 0));
-    let before = Revision::of(&fake.ensemble);
+    let before = Revision::of(&Ensemble::from(&fake.ensemble));
     // Only in local mode does an ensemble begin without the answers of all voters.
     fake.local = true;
     fake.run(2);
@@ -195,7 +195,7 @@ fn a_member_that_is_ready_only_for_moments_does_not_settle() {
 #[test]
 fn a_quorum_that_no_client_reaches_is_not_available() {
     let mut fake = Fake::settled(ensemble(3, 0));
-    fake.quality.insert(Revision::of(&fake.ensemble), Quality::BadSidecar);
+    fake.quality.insert(Revision::of(&Ensemble::from(&fake.ensemble)), Quality::BadSidecar);
     let planned = fake.pass();
     for kind in [ConditionType::Available, ConditionType::Ready] {
         let condition = planned.status.condition(kind).expect("computed");
@@ -252,7 +252,7 @@ fn two_stuck_resyncs_get_the_new_template_in_turn() {
 fn a_proven_template_goes_to_a_stuck_resync_first() {
     let mut fake = Fake::settled(ensemble(3, 3));
     fake.spec().rollout.progress_deadline_seconds = 30;
-    let (old, begun) = (Revision::of(&fake.ensemble), fake.now);
+    let (old, begun) = (Revision::of(&Ensemble::from(&fake.ensemble)), fake.now);
     let broken = fake.edit(2001, Quality::Loner);
     let target = fake.edit(2002, Quality::Good);
     fake.quality.insert(old.clone(), Quality::Loner);

@@ -2,7 +2,7 @@
 
 use zk_crd::{ConditionType, PAUSE, strict};
 use zk_plan::{
-    MemberId, Release, Revision, TransitionLevel, TransitionStage, Upgrade, UpgradeDelay, upgrade,
+    Ensemble, MemberId, Release, Revision, TransitionLevel, TransitionStage, Upgrade, UpgradeDelay, upgrade,
     was_upgrading,
 };
 
@@ -12,7 +12,8 @@ use crate::fake::{Fake, Quality, ensemble};
 fn earlier() -> (Fake, Revision) {
     let mut fake = Fake::settled(ensemble(3, 1));
     let release = Release::recorded("0.4.9-0123456789");
-    let old = Revision::by(&release, &fake.ensemble, TransitionStage::tls(TransitionLevel::Off));
+    let old =
+        Revision::by(&release, &Ensemble::from(&fake.ensemble), TransitionStage::tls(TransitionLevel::Off));
     fake.members.values_mut().for_each(|member| member.revision = old.clone());
     fake.joined.insert(old.clone());
     fake.target = old.clone();
@@ -40,8 +41,8 @@ fn an_ensemble_that_has_to_wait_goes_on_with_the_template_it_has() {
     let progressing = planned.status.condition(ConditionType::Progressing).expect("a condition");
     assert!(progressing.message.contains("waits until default/other is ready"), "{}", progressing.message);
     let observed = fake.observe();
-    assert_eq!(upgrade(&fake.ensemble, &observed), Upgrade::Due);
-    assert!(!was_upgrading(&fake.ensemble));
+    assert_eq!(upgrade(&Ensemble::from(&fake.ensemble), &observed), Upgrade::Due);
+    assert!(!was_upgrading(&Ensemble::from(&fake.ensemble)));
 }
 
 #[test]
@@ -49,15 +50,18 @@ fn an_ensemble_whose_turn_it_is_gets_the_new_template_member_by_member() {
     let (mut fake, _) = earlier();
     fake.run(5);
     let observed = fake.observe();
-    assert_eq!(upgrade(&fake.ensemble, &observed), Upgrade::Begun);
-    assert!(was_upgrading(&fake.ensemble));
+    assert_eq!(upgrade(&Ensemble::from(&fake.ensemble), &observed), Upgrade::Begun);
+    assert!(was_upgrading(&Ensemble::from(&fake.ensemble)));
     let planned = fake.run(100);
     assert_eq!(fake.restarted(), [101, 2, 3, 1]);
     assert!(fake.done());
     let rollout = &planned.status.rollout;
     assert_eq!(rollout.last_completed_release, Some(Release::own().to_string()));
     let observed = fake.observe();
-    assert_eq!((upgrade(&fake.ensemble, &observed), was_upgrading(&fake.ensemble)), (Upgrade::None, false));
+    assert_eq!(
+        (upgrade(&Ensemble::from(&fake.ensemble), &observed), was_upgrading(&Ensemble::from(&fake.ensemble))),
+        (Upgrade::None, false)
+    );
 }
 
 #[test]
@@ -85,7 +89,7 @@ fn the_revisions_of_0_4_0_stay_the_same() {
         );
         let ensemble = strict::read(&text).expect("an ensemble");
         let stage = TransitionStage::wanted(&ensemble);
-        assert_eq!(Revision::by(&release, &ensemble, stage).as_str(), revision, "{spec}");
+        assert_eq!(Revision::by(&release, &Ensemble::from(&ensemble), stage).as_str(), revision, "{spec}");
     }
 }
 
@@ -94,7 +98,7 @@ fn a_setting_that_goes_back_to_its_first_default_reaches_the_members() {
     let mut edited = ensemble(3, 0);
     let words = "conf,cons,crst,dirs,dump,envi,gtmk,isro,mntr,ruok,srst,srvr,stat,wchs";
     edited.spec.config.insert("4lw.commands.whitelist".to_owned(), words.to_owned());
-    assert_ne!(Revision::of(&edited), Revision::of(&ensemble(3, 0)));
+    assert_ne!(Revision::of(&Ensemble::from(&edited)), Revision::of(&Ensemble::from(&ensemble(3, 0))));
 }
 
 #[test]
@@ -113,7 +117,7 @@ fn a_pinned_or_paused_ensemble_keeps_its_template() {
 fn set_server_image(fake: &mut Fake, image: &str) -> Upgrade {
     fake.release = Release::with(image.parse().expect("an image"));
     let observed = fake.observe();
-    upgrade(&fake.ensemble, &observed)
+    upgrade(&Ensemble::from(&fake.ensemble), &observed)
 }
 
 #[test]
@@ -168,7 +172,7 @@ fn an_image_that_cannot_be_pulled_stops_one_member_until_the_value_is_corrected(
     fake.run(60);
     assert_eq!((fake.restarted().len(), fake.synced()), (1, 2));
     set_server_image(&mut fake, "my-host/zk-server");
-    assert!(was_upgrading(&fake.ensemble), "it keeps its turn, although it is not healthy");
+    assert!(was_upgrading(&Ensemble::from(&fake.ensemble)), "it keeps its turn, although it is not healthy");
     fake.run(100);
     assert!(fake.done(), "{:?}", fake.log);
 }

@@ -1,9 +1,10 @@
 //! Tests answers that members gave at different moments, and answers of foreign servers.
 
 use zk_crd::ConditionType;
-use zk_plan::{MemberId, Plan, Revision, Role, ServerStatus, Zxid};
+use zk_plan::{Ensemble, MemberId, Revision, Role, ServerStatus, Zxid};
 
 use crate::fake::{Fake, OUTAGE_SECONDS, Quality, State, TICK, ensemble};
+use crate::planned::Plan;
 
 /// Transactions between two reconciles of a busy ensemble.
 const BUSY: i64 = 100_000;
@@ -106,7 +107,7 @@ fn the_time_without_a_leader_begins_when_no_voter_may_serve() {
 #[test]
 fn a_silent_voter_whose_server_is_ready_may_serve_whatever_its_sidecar_does() {
     let mut fake = settled();
-    fake.quality.insert(Revision::of(&fake.ensemble), Quality::BadSidecar);
+    fake.quality.insert(Revision::of(&Ensemble::from(&fake.ensemble)), Quality::BadSidecar);
     fake.members.values_mut().for_each(|member| member.unreachable = 100);
     fake.edit(2000, Quality::Good);
     let planned = fake.run(99);

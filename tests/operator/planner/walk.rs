@@ -7,7 +7,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use zk_crd::{AutoExpandSpec, FENCE, LEAD, MOVE, REPLACE, RESYNC, ResyncPolicy};
-use zk_plan::{History, MemberId, Membership, Revision, Volume};
+use zk_plan::{Ensemble, History, MemberId, Membership, Revision, Volume};
 
 use crate::beginnings::{begin, new_ensemble};
 use crate::careless;
@@ -165,7 +165,7 @@ fn edit(fake: &mut Fake, random: &mut Random) {
     }
     if random.one_in(80) {
         let rule = if random.one_in(2) { &mut fake.forbidden } else { &mut fake.over_quota };
-        *rule = random.one_in(2).then(|| Revision::of(&fake.ensemble)).into_iter().collect();
+        *rule = random.one_in(2).then(|| Revision::of(&Ensemble::from(&fake.ensemble))).into_iter().collect();
     }
     if random.one_in(80) {
         fake.spec().tls = random.pick(&[None, Some("a"), Some("b")]).map(quorum_tls);

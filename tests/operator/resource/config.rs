@@ -7,7 +7,7 @@ use kube::core::cel::{CompiledSchema, Validator, compile_schema};
 use serde_json::json;
 use zk_crd::validate::validate;
 use zk_crd::{ValueKind, ZkEnsemble, config_keys, generate};
-use zk_plan::{Layout, MemberId, Membership, TransitionLevel, TransitionStage, zoo_cfg};
+use zk_plan::{Ensemble, Layout, MemberId, Membership, TransitionLevel, TransitionStage, zoo_cfg};
 use zk_server::config::keys::{Treatment, treatment, with_effect};
 use zk_server::config::{Sources, load};
 
@@ -48,8 +48,11 @@ fn server_says(ensemble: &ZkEnsemble, step: TransitionLevel, directory: &Path) -
     std::fs::create_dir_all(&data).expect("a directory");
     std::fs::write(Path::new(&data).join("myid"), "1\n").expect("myid");
     let file = directory.join("zoo.cfg");
-    std::fs::write(&file, zoo_cfg(ensemble, TransitionStage::tls(step), &membership, &layout, MemberId(1)))
-        .expect("zoo.cfg");
+    std::fs::write(
+        &file,
+        zoo_cfg(&Ensemble::from(ensemble), TransitionStage::tls(step), &membership, &layout, MemberId(1)),
+    )
+    .expect("zoo.cfg");
     let lines = |list: &[zk_server::config::Diagnostic]| list.iter().map(ToString::to_string).collect();
     match load(&Sources { file: Some(file), namespace: Some("prod".to_owned()), ..Sources::default() }) {
         Ok(loaded) => (Vec::new(), lines(&loaded.warnings)),

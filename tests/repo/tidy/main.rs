@@ -9,6 +9,7 @@ mod documents;
 mod fields;
 mod imports;
 mod lengths;
+mod planner;
 mod ratchet;
 mod source;
 mod words;

@@ -6,7 +6,6 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::jiff::Timestamp;
-use zk_crd::ZkEnsemble;
 
 use super::{
     Disk, FaultSighting, Growing, History, Joined, MemberFault, Mismatches, NO_LEADER_GRACE_SECONDS,
@@ -16,6 +15,7 @@ use crate::observation::consistency::Consistency;
 use crate::observation::observed::{Observed, Process, Volume};
 use crate::observation::server_status::has_faulty_files;
 use crate::observation::view::{EnsembleView, Leadership, MemberHealth, MemberView};
+use crate::planner_memory::Ensemble;
 
 /// Seconds that a voter gets to fill a new volume with the leader's data. A hibernation, which stops all members, waits that
 /// long.
@@ -26,7 +26,7 @@ type Volumes = BTreeMap<MemberId, Volume>;
 impl Observed {
     /// Updates [`Observed::history`] with this observation. An *adapter*, the code that runs the planner on a platform such as
     /// Kubernetes, calls it once in each reconcile, before [`crate::plan()`].
-    pub fn update_history(&mut self, ensemble: &ZkEnsemble, now: Timestamp) {
+    pub fn update_history(&mut self, ensemble: &Ensemble, now: Timestamp) {
         let mut history = self.history.clone();
         let view = EnsembleView::new(ensemble, self);
         history.record(&view, now);

@@ -3,17 +3,17 @@
 //! - `NAME-REVISION` has the `zoo.cfg` of one *revision*, which is the hash of all that a member starts with. So a pod from an old
 //!   template finds settings that fit it. Only the settings that running members reload change in it.
 //! - `NAME-members` has the list of members, which pods read. It also has what the operator must not forget: the
-//!   [`MembershipRecord`], and a copy of part of the status (see `saved_status`).
+//!   [`MembershipRecord`], and the [hints](crate::PlannerMemory::hints).
 
 use std::fmt::Write as _;
 
 use k8s_openapi::api::core::v1::ConfigMap;
 use serde_json::{Value, json};
+use zk_crd::ZkEnsembleStatus;
 
-use super::saved_status::HINTS;
 use super::{CONFIG_DIR, DesiredState, Manifest, MembershipRecord};
+use crate::revision::Revision;
 use crate::template::reloaded::Reloaded;
-use crate::template::revision::Revision;
 use crate::template::transition::TransitionStage;
 use crate::template::zoo_cfg::{pod_settings, server_lines};
 
@@ -25,6 +25,8 @@ pub(super) const SETTINGS: &str = "zoo.cfg";
 pub(super) const MEMBERS: &str = "zoo.cfg.dynamic";
 /// Key of the [`MembershipRecord`].
 const RECORD: &str = "record.json";
+/// Key of the hints.
+const HINTS: &str = "hints.json";
 
 /// Name of the ConfigMap with the settings of `revision`.
 pub(super) fn template_name(ensemble: &str, revision: &Revision) -> String {
@@ -91,6 +93,15 @@ pub(super) fn members(desired_state: &DesiredState<'_>) -> Manifest {
 /// The record exists and cannot be read. The ensemble must not be treated as a new one then.
 pub fn recorded(members: &ConfigMap) -> Result<Option<MembershipRecord>, serde_json::Error> {
     let text = members.data.as_ref().and_then(|data| data.get(RECORD));
+    text.map(|text| serde_json::from_str(text)).transpose()
+}
+
+/// Reads the hints back. None if the ConfigMap has none.
+///
+/// # Errors
+/// The hints cannot be read.
+pub fn saved_hints(members: &ConfigMap) -> Result<Option<ZkEnsembleStatus>, serde_json::Error> {
+    let text = members.data.as_ref().and_then(|data| data.get(HINTS));
     text.map(|text| serde_json::from_str(text)).transpose()
 }
 

@@ -4,12 +4,13 @@
 use k8s_openapi::{NamespaceResourceScope, Resource};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use zk_crd::{ZkEnsemble, ZkEnsembleStatus};
+use zk_crd::ZkEnsembleStatus;
 
 use super::labels;
 use crate::layout::Layout;
 use crate::membership::{MemberId, Membership};
-use crate::template::revision::Revision;
+use crate::planner_memory::Ensemble;
+use crate::revision::Revision;
 use crate::template::server_image::ServerImage;
 
 /// Directory of a pod's `zoo.cfg`.
@@ -19,7 +20,7 @@ pub(crate) const CONFIG_DIR: &str = "/etc/zookeeper";
 #[derive(Clone, Debug)]
 pub struct DesiredState<'a> {
     /// The resource that owns the objects.
-    pub ensemble: &'a ZkEnsemble,
+    pub ensemble: &'a Ensemble,
     /// The revision that members should run: the hash of all that they start with.
     pub revision: Revision,
     /// The image of zk-server, unless the resource names one.
@@ -32,7 +33,7 @@ pub struct DesiredState<'a> {
     pub unprovisioned: Vec<MemberId>,
     /// The membership as it was recorded, if it was.
     pub record: Option<MembershipRecord>,
-    /// The part of the status to save for a later resource of this name: see [`super::lasting_hints`].
+    /// The [hints](crate::PlannerMemory::hints) to save for a later resource of this name.
     pub hints: Option<ZkEnsembleStatus>,
     /// Whether a member that runs, or that may be started from an earlier template, has a port for TLS with clients.
     pub secure: bool,

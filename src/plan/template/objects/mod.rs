@@ -18,7 +18,6 @@ mod normal_form;
 mod ownerless;
 mod pod;
 mod pod_monitor;
-mod saved_status;
 mod service;
 mod spread;
 mod stateful_set;
@@ -27,11 +26,10 @@ use k8s_openapi::api::core::v1::{Service, ServiceAccount};
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use serde_json::{Value, json};
-use zk_crd::ZkEnsemble;
 
 pub use self::agent::{AGENT, agent, runs_agent};
 pub use self::certificate::CERTIFICATE_KIND;
-pub use self::config_map::{members_name, put_settings, recorded, revision_of_config};
+pub use self::config_map::{members_name, put_settings, recorded, revision_of_config, saved_hints};
 pub(crate) use self::desired_state::CONFIG_DIR;
 pub use self::desired_state::{DesiredState, Manifest, MembershipRecord, ObjectKind};
 pub use self::generated_secrets::{session_secret, token_secret, token_secret_name};
@@ -42,20 +40,20 @@ pub use self::normal_form::normal_form;
 pub use self::ownerless::{has_labels_of, was_made_for};
 pub use self::pod::{CONTAINER, REVISION, admin_secret, grace_seconds, revision_of_pod};
 pub use self::pod_monitor::POD_MONITOR;
-pub use self::saved_status::{lasting_hints, saved_hints};
 pub use self::service::has_secure_port;
 pub(crate) use self::spread::ZONE;
 pub use self::stateful_set::{
     AwakeMembers, CLAIM_METADATA, DATA_CLAIM, LOG_CLAIM, PENDING_RESTARTS, PendingRestarts, STORAGE_CLASSES,
     claim_metadata, stateful_set, storage_classes,
 };
-use super::revision::Revision;
 use super::server_image::ServerImage;
 use super::transition::TransitionStage;
 use super::zoo_cfg::pod_settings;
 use crate::layout::Layout;
 pub use crate::layout::TOKEN_KEY;
 use crate::membership::Membership;
+use crate::planner_memory::Ensemble;
+use crate::revision::Revision;
 
 /// The ServiceAccount of the members' pods. Members never connect to the API server, so the account has no token.
 fn service_account_body() -> Value {
@@ -69,7 +67,7 @@ mod tests;
 ///
 /// [`crate::Release`] hashes this for sample ensembles, to notice that a new operator renders something else. So all that depends on
 /// a cluster or on its state has a fixed value here.
-pub(crate) fn rendered(ensemble: &ZkEnsemble, stage: TransitionStage) -> ([Value; 2], String) {
+pub(crate) fn rendered(ensemble: &Ensemble, stage: TransitionStage) -> ([Value; 2], String) {
     let desired_state = DesiredState {
         ensemble,
         revision: Revision::recorded(&stage.suffix()),

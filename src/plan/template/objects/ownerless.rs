@@ -12,7 +12,7 @@ use zk_crd::ZkEnsemble;
 
 use super::{Component, ObjectKind, config_map, labels};
 use crate::membership::{MemberId, Membership};
-use crate::template::revision::Revision;
+use crate::revision::Revision;
 
 /// Whether an object has the labels and the name of one that the operator makes for `ensemble`.
 ///

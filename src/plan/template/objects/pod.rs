@@ -16,7 +16,7 @@ use super::service::container_ports;
 use super::spread::{HOST, anti_affinity_term};
 use super::{CONFIG_DIR, Component, DesiredState, generated_secrets, labels};
 use crate::layout::{ACTS_DIR, LOG_VOLUME_DIR, SecretPurpose, pod_secret};
-use crate::template::revision::Revision;
+use crate::revision::Revision;
 use crate::template::secrets;
 use crate::template::transition::TransitionStage;
 

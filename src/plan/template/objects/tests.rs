@@ -14,7 +14,7 @@ use zk_member_api::Zxid;
 
 use super::*;
 use crate::membership::MemberId;
-use crate::template::revision::Revision;
+use crate::revision::Revision;
 use crate::template::transition::{TransitionLevel, TransitionStage};
 
 /// A spec that asks for every object and sets every field.
@@ -36,14 +36,14 @@ const EVERYTHING: &str = "observers: 1, resources: { limits: { memory: 1Gi } }, 
       hostAliases: [{ ip: 10.0.0.1, hostnames: [a] }], \
       securityContext: { fsGroup: 2000, sysctls: [{ name: a, value: b }] } }";
 
-fn ensemble(spec: &str) -> ZkEnsemble {
+fn ensemble(spec: &str) -> Ensemble {
     let text = format!(
         "apiVersion: zkensemble.dev/v1alpha1\nkind: ZkEnsemble\nmetadata: {{ name: zoo, namespace: n, uid: u-1 }}\nspec: {{ {spec} }}"
     );
-    strict::read(&text).expect("a valid ensemble")
+    Ensemble::from(&strict::read(&text).expect("a valid ensemble"))
 }
 
-fn desired_state(ensemble: &ZkEnsemble) -> DesiredState<'_> {
+fn desired_state(ensemble: &Ensemble) -> DesiredState<'_> {
     DesiredState {
         ensemble,
         revision: Revision::of(ensemble),
@@ -330,7 +330,7 @@ fn clients_are_sent_to_the_ports_that_speak_as_they_do() {
     assert_eq!(ports(closed), [[2181, 2281]; 2]);
     // Members have both ports until they restart, and lose the second one by one.
     let plain = ensemble("");
-    let pod = |ensemble: &ZkEnsemble| {
+    let pod = |ensemble: &Ensemble| {
         let set = stateful_set(&desired_state(ensemble), Component::Voter, None, &PendingRestarts::default());
         serde_json::from_value(set.body["spec"]["template"]["spec"].clone()).expect("a PodSpec")
     };
@@ -458,8 +458,7 @@ fn each_step_to_tls_is_a_template_of_its_own() {
 #[test]
 fn a_certificate_has_the_names_of_each_use_of_its_secret() {
     let specs = |spec: &str| -> Vec<Value> {
-        let mut ensemble = ensemble(spec);
-        ensemble.metadata.namespace = Some("n".to_owned());
+        let ensemble = ensemble(spec);
         desired_state(&ensemble)
             .certificates()
             .into_iter()

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use zk_plan::{AdmissionRefusal, MemberId, Observed, Plan, Revision, Step};
+use zk_plan::{AdmissionRefusal, MemberId, Observed, Revision, Step};
 
 use super::Fake;
+use crate::planned::Plan;
 
 impl Fake {
     /// Why the cluster creates no pod from this template. `beside`: the pod that it replaces still exists.

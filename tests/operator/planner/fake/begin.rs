@@ -7,9 +7,10 @@ use std::collections::BTreeSet;
 
 use zk_member_api::{Source, SourceServer, SourceSummary};
 use zk_plan::volumes::old_volumes;
-use zk_plan::{MemberId, Membership, OldEnsemble, OldPodEnding, Plan, Role, ServerStatus, Step, Zxid};
+use zk_plan::{MemberId, Membership, OldEnsemble, OldPodEnding, Role, ServerStatus, Step, Zxid};
 
 use super::{Fake, FakeMember, OldVoters, Quality, State, Store};
+use crate::planned::Plan;
 
 impl Fake {
     /// The volumes of all members, and those without a member.

@@ -6,9 +6,10 @@ use zk_crd::{
     ZkEnsembleStatus,
 };
 use zk_plan::status::summary;
-use zk_plan::{MemberId, Membership, Observed, Plan, Revision, Timestamp};
+use zk_plan::{MemberId, Membership, Observed, Revision, Timestamp};
 
 use super::{Fake, FakeMember, State};
+use crate::planned::Plan;
 
 /// For so long after the loss of its leader, a member lets the requests of its clients wait.
 const ELECTION_GRACE_SECONDS: i64 = 3;

@@ -27,8 +27,8 @@ use zk_member_api::{LogPosition, RetainedDataStatus};
 use zk_plan::status::events::{AnnouncedEvents, EventNotice};
 use zk_plan::status::summary;
 use zk_plan::{
-    AdmissionRefusal, Certificate, History, MemberId, Membership, NodeCapacity, Observed, Plan, Release,
-    Reloaded, ResyncPhase, Revision, ServerStatus, Timestamp, TransitionStage, UpgradeDelay, Volume, plan,
+    AdmissionRefusal, Certificate, Ensemble, History, MemberId, Membership, NodeCapacity, Observed, Release,
+    Reloaded, ResyncPhase, Revision, ServerStatus, Timestamp, TransitionStage, UpgradeDelay, Volume,
 };
 
 use self::absences::Absences;
@@ -37,6 +37,7 @@ pub(crate) use self::clock::OUTAGE_SECONDS;
 pub(crate) use self::disks::Disks;
 pub(crate) use self::origin::{Mutant, OldVoters, Origin};
 pub(crate) use self::settings::REFUSED;
+use crate::planned::{Plan, plan};
 
 /// Seconds a tick of the fake lasts.
 pub(crate) const TICK: i64 = 2;
@@ -409,7 +410,7 @@ impl Fake {
 
     /// Deletes the record of the members. The adapter takes that of the status.
     pub(crate) fn delete_record(&mut self) {
-        self.recorded = Membership::published(&self.ensemble);
+        self.recorded = Ensemble::from(&self.ensemble).memory.configuration;
     }
 
     /// Sets an annotation.
@@ -425,10 +426,10 @@ impl Fake {
     pub(crate) fn edit(&mut self, snap_count: u32, quality: Quality) -> Revision {
         self.spec().config.insert("snapCount".to_owned(), snap_count.to_string());
         for stage in TransitionStage::all() {
-            self.quality.insert(Revision::at(&self.ensemble, stage), quality);
+            self.quality.insert(Revision::at(&Ensemble::from(&self.ensemble), stage), quality);
         }
         self.record_memory_limit();
-        Revision::of(&self.ensemble)
+        Revision::of(&Ensemble::from(&self.ensemble))
     }
 
     /// Sets the memory limit, which makes a new template.
@@ -444,8 +445,10 @@ impl Fake {
         if let Some(bytes) = limits
             .and_then(|limits| u64::try_from(zk_crd::thousandths(&limits.get("memory")?.0)?.1 / 1000).ok())
         {
-            self.memory_limits
-                .extend(TransitionStage::all().map(|stage| (Revision::at(&self.ensemble, stage), bytes)));
+            self.memory_limits.extend(
+                TransitionStage::all()
+                    .map(|stage| (Revision::at(&Ensemble::from(&self.ensemble), stage), bytes)),
+            );
         }
     }
 
@@ -479,7 +482,7 @@ impl Fake {
 
     /// The revision that the resource and the operator ask for.
     pub(crate) fn revision(&self) -> Revision {
-        Revision::by(&self.release, &self.ensemble, TransitionStage::wanted(&self.ensemble))
+        Revision::by(&self.release, &Ensemble::from(&self.ensemble), TransitionStage::wanted(&self.ensemble))
     }
 
     /// Whether every member asked for exists, runs the present template and is synced, and no other member does.
@@ -537,6 +540,15 @@ impl Fake {
             assert_eq!((&planned.steps, &planned.status), (&again.steps, &again.status), "planning is pure");
         }
         self.check_progress(&planned);
+        let stored = zk_plan::PlannerMemory {
+            reported: planned.memory.reported.clone(),
+            ..zk_plan::PlannerMemory::read(&planned.status)
+        };
+        assert!(
+            stored == planned.memory || self.origin.mutant.is_some(),
+            "the status stores all of {:?}",
+            planned.memory
+        );
         self.check_requests(&planned.status);
         causes::check_memory(&observed, &planned, self.now);
         if self.audits {

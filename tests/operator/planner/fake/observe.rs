@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use zk_member_api::EpochEnd;
 use zk_plan::{
-    Digest, DiskState, Layout, MemberId, MemoryStatus, Node, Observed, ObservedMember, Process, ResyncReport,
-    Role, SelfCheck, ServerStatus, Zxid, secrets_of,
+    Digest, DiskState, Ensemble, Layout, MemberId, MemoryStatus, Node, Observed, ObservedMember, Process,
+    ResyncReport, Role, SelfCheck, ServerStatus, Zxid, secrets_of,
 };
 
 use super::{Fake, FakeMember, State};
@@ -23,7 +23,8 @@ impl Fake {
         let members =
             self.members.iter().map(|(id, member)| (*id, self.observe_member(*id, member))).collect();
         // As adapters do: they look up only Secrets that members need.
-        let asked = secrets_of(&self.ensemble).into_iter().map(str::to_owned);
+        let ensemble = Ensemble::from(&self.ensemble);
+        let asked = secrets_of(&ensemble).into_iter().map(str::to_owned);
         let missing_secrets = asked.filter(|secret| self.missing_secrets.contains(secret)).collect();
         let layout = layout();
         let stored = self.stores().filter(|(_, store)| store.has_data());
@@ -54,7 +55,7 @@ impl Fake {
         if let Some(misread) = self.misreading {
             misread(&mut observed);
         }
-        observed.update_history(&self.ensemble, self.now);
+        observed.update_history(&Ensemble::from(&self.ensemble), self.now);
         self.history = observed.history.clone();
         observed
     }

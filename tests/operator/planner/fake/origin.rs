@@ -1,7 +1,8 @@
 //! The truth about how the fake ensemble begins.
 
+use crate::planned::Plan;
 use zk_crd::ZkEnsemble;
-use zk_plan::{Membership, Observed, Plan, Timestamp};
+use zk_plan::{Membership, Observed, Timestamp};
 
 /// A planner that decides wrongly.
 pub(crate) type Mutant = fn(&ZkEnsemble, &Observed, Timestamp) -> Plan;

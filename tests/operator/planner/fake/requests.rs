@@ -3,7 +3,6 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use zk_crd::{RequestKind, RequestState, ZkEnsembleStatus};
 use zk_plan::History;
-use zk_plan::template::objects::lasting_hints;
 
 use super::Fake;
 
@@ -28,7 +27,8 @@ impl Fake {
     /// the hints beside it.
     pub(crate) fn recreate(&mut self) {
         let saved = self.ensemble.status.take().filter(|status| status.configuration.is_some());
-        (self.ensemble.status, self.history) = (saved.as_ref().map(lasting_hints), History::default());
+        (self.ensemble.status, self.history) =
+            (saved.as_ref().map(|status| zk_plan::PlannerMemory::read(status).hints()), History::default());
         self.ensemble.metadata.creation_timestamp = Some(Time(self.now));
         self.is_recreated = true;
     }

@@ -1,9 +1,10 @@
 //! The settings that the members of the fake ensemble reload. `maxCnxns` stands for all of them.
 
 use zk_crd::ConditionType;
-use zk_plan::{MemberId, Plan, ReloadStatus};
+use zk_plan::{MemberId, ReloadStatus};
 
 use super::{Fake, FakeMember, State, TICK};
+use crate::planned::Plan;
 
 /// A value that the resource accepts and servers do not.
 pub(crate) const REFUSED: &str = "666";
