@@ -154,8 +154,8 @@ pub fn check_secret(node: &ZkNode, name: &str, labels: &BTreeMap<String, String>
     ))
 }
 
-/// The Secret that the resource may use without the label, because its stored status shows that it has used it for the present spec. The
-/// first reconcile records it. Empty if there is none.
+/// The Secret that the resource may use without the label, because its stored status shows that it has used it for the present
+/// spec. The first reconcile records it. Empty if there is none.
 fn unlabelled_secret(node: &ZkNode) -> String {
     if let Some(recorded) = node.status.as_ref().and_then(|status| status.unlabelled_secret.clone()) {
         return recorded;

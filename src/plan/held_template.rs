@@ -3,9 +3,9 @@
 //! A StatefulSet recreates a deleted pod at once, from the template that it holds at that moment. A new template must reach only
 //! the member that the rollout has chosen. So the operator sets the new template before it stops that member, and goes back to an
 //! earlier one (`Plan::template`) once the *successor*, the member's next pod, exists. The set keeps the new template when it is
-//! *proven*, which means that a member serves with it, unless the rollout is paused or stalled. The members whose successors
-//! still need the new template are the pending restarts. They are stored in an annotation of the set, so that a restarted
-//! operator continues correctly.
+//! [proven](crate::EnsembleView::proven), unless the rollout is paused or stalled. The members whose successors still need the
+//! new template are the pending restarts. They are stored in an annotation of the set, so that a restarted operator continues
+//! correctly.
 
 use super::Plan;
 use super::step::Step;

@@ -1,4 +1,4 @@
-//! The hosts, ports and directories that a *platform* gives to members: Kubernetes, or the runner of local processes.
+//! The hosts, ports and directories that a platform gives to members.
 
 use std::borrow::Borrow;
 
@@ -83,7 +83,7 @@ pub(crate) enum SecretPurpose {
     Auth,
     /// The passwords of sessions.
     Sessions,
-    /// TLS with the *old ensemble*, from which the members copy the data in a migration.
+    /// TLS with the old ensemble of a migration.
     OldTls,
     /// SASL with the old ensemble of a migration.
     OldAuth,

@@ -1,22 +1,37 @@
 //! The planner: computes a [`Plan`] from the resource, the observed state and the time.
 //!
 //! The planner is pure: it has no clock, no client and no randomness. In each *reconcile*, an adapter of the operator gathers
-//! [`Observed`], calls [`plan()`], creates the plan's `objects`, carries out its `steps` and publishes its `status`. There is one
+//! [`Observed`], calls [`plan()`], creates the plan's `objects`, carries out its `steps` and publishes its status. There is one
 //! adapter for Kubernetes and one for local processes, and the comments call either the *platform*. The planner derives every
 //! decision anew from what was observed. So a restart of the adapter, or a change of the template during a rollout, needs no
 //! special case.
 //!
 //! Each folder imports only those before it:
 //!
-//! 1. [`template`]: what members start with.
-//! 2. `observation`: what an adapter saw, and what follows from it.
-//! 3. `reconcilers`: the reasons to act, their priority order, and the *gates*: the checks that a step is safe now.
-//! 4. [`status`]: what the user is told.
+//! 1. `planner_memory`: what one reconcile leaves for the next.
+//! 2. [`template`]: what members start with.
+//! 3. `observation`: what an adapter saw, and what follows from it.
+//! 4. `reconcilers`: the reasons to act, their priority order, and the gates.
+//! 5. [`status`]: what the user is told.
 //!
 //! What the planner guarantees: no step takes a synced quorum below its majority, the operator never restarts two members that
 //! take part at the same time (`reconcilers/gate.rs`), and in a rollout the leader restarts last (`reconcilers/rollout.rs`). The
 //! exceptions are the restart of a single voter, and a hibernation, in which a user asks to stop all members.
 //! `tests/operator/planner/walk.rs` runs random ensembles through random failures to find a violation.
+//!
+//! # Words
+//!
+//! A *request* is an annotation by which a user asks the operator for something. Each other word of our own is defined once, on
+//! the item that embodies it:
+//!
+//! | about | words |
+//! |---|---|
+//! | what members start with | [`template`], [revision](Revision), [release](Release), [stage](TransitionStage), [target](EnsembleView::target), [proven](EnsembleView::proven) |
+//! | a member's part | [joined](MemberHealth::Joined), [counted](EnsembleView::counted), [settled](History::settled), [serves](MemberView::serves), [fenced](Fence), [non-member](EnsembleView::non_members) |
+//! | a member's trouble | [outdated](MemberView::outdated), [orphan](EnsembleView::is_orphan), [stuck](MemberView::stuck), [lost, cut off](Loss) |
+//! | a member's data | [history, blank, suspected](MemberData), [unusable](MemberData::is_unusable), [divergent, undecided](Consistency), [kept history](zk_member_api::ServerStatus::kept_histories) |
+//! | what the operator does | [step](Step), [sub-reconciler](SubReconciler), [gate](GateClosed), [handover](Step::Resign), [resync](Step::Resync), [recovery](SubReconciler::Recovery), [agent](agent::AgentJob) |
+//! | the ensemble's life | [begun](Observed::membership), [migration, old ensemble](OldEnsemble), [hibernation](Observed::hibernates), [on hold](TooOld), [hints](PlannerMemory::hints) |
 
 // The unit tests reuse the generic code that the library has compiled.
 #[cfg(test)]
@@ -223,11 +238,18 @@ fn plan_present_stage(ensemble: &Ensemble, observed: &Observed, now: Timestamp) 
     // Interpret what was observed.
     let view = EnsembleView::new(ensemble, observed);
     // This compares the digests that the members report, to find those whose data differs.
-    let found = Consistency::of(&view, &observed.history);
+    let consistency = Consistency::of(&view, &observed.history);
 
     // The rollout proposes its steps first, because other sub-reconcilers depend on its phase.
     let mut rollout = rollout::decide(ensemble, &view, observed, now);
-    let context = ReconcileContext { ensemble, observed, view: &view, found: &found, rollout: &rollout, now };
+    let context = ReconcileContext {
+        ensemble,
+        observed,
+        view: &view,
+        consistency: &consistency,
+        rollout: &rollout,
+        now,
+    };
     let decision = priority::decide(&context);
 
     let steps = all_steps(&context, &decision);
@@ -244,13 +266,20 @@ fn plan_present_stage(ensemble: &Ensemble, observed: &Observed, now: Timestamp) 
     if let Some(reconciler) = decision.reconciler {
         rollout.yield_to(reconciler, &view.names);
     }
-    let context = ReconcileContext { ensemble, observed, view: &view, found: &found, rollout: &rollout, now };
+    let context = ReconcileContext {
+        ensemble,
+        observed,
+        view: &view,
+        consistency: &consistency,
+        rollout: &rollout,
+        now,
+    };
     let memory = status::remember(&context, &decision, &steps);
     let draft = status::draft(&context, &decision, &memory);
 
     Plan {
         objects,
-        template: rollout::revision_for_lost(ensemble, &view, observed, now).clone(),
+        template: rollout::revision_for_missing(ensemble, &view, observed, now).clone(),
         settings: reload::settings(ensemble, &view),
         awake: hibernation::awake(&context),
         is_on_hold: view.hold().is_some(),

@@ -4,7 +4,7 @@
 //! of the other kind does, and a member keeps its identity for life. A member is identified by its id, host and ports,
 //! never by a resolved address.
 //!
-//! In a *migration*, the members first join an old ensemble as observers, so their ids must differ from its ids. The user can
+//! In a migration, the members first join an old ensemble as observers, so their ids must differ from its ids. The user can
 //! therefore raise all ids by a multiple of 20 (`id_offset`), which stays for the life of the ensemble.
 
 use std::collections::BTreeSet;

@@ -1,10 +1,8 @@
 //! The steps that a plan may contain. The planner only names a step. An adapter carries it out, through the platform or through
 //! an admin action of a member, and the next reconcile observes the result. Most steps carry a reason for the user.
 //!
-//! The *platform* runs the members: Kubernetes, or the runner of local processes. Its *adapter* is the code that calls the
-//! planner. An *admin action* is a request to a member's admin port. An *instance* is one pod or process of a member, identified
-//! by its `uid`. To *drain* is to shut down in an orderly way. A member has a *history* if it has transactions or has taken part
-//! in an epoch.
+//! An *admin action* is a request to a member's admin port. An *instance* is one pod or process of a member, identified by its
+//! `uid`. To *drain* is to shut down in an orderly way.
 
 use zk_member_api::{LogPosition, Zxid};
 
@@ -30,7 +28,7 @@ pub enum Step {
     /// Drain and stop the instance `uid` of a server that is no longer a member, and do not create it again. Its data
     /// stays.
     Remove { member: MemberId, uid: String, reason: String },
-    /// Ask the leader to hand over to `successor` and stay in the ensemble.
+    /// A *handover*: ask the leader to resign in favour of `successor`, and to stay in the ensemble.
     Resign { member: MemberId, successor: MemberId, reason: String },
     /// Change the membership through the leader, if the configuration still has the version `version`.
     Reconfigure { leader: MemberId, change: MembershipChange, version: Zxid, reason: String },
@@ -40,7 +38,7 @@ pub enum Step {
     Unfence { member: MemberId, reason: String },
     /// Let the data of a member count, although it is suspected of divergence and no majority agrees.
     Trust { member: MemberId, reason: String },
-    /// Ask a member to move its data into a quarantine directory, and to copy the leader's.
+    /// A *resync*: ask a member to move its data into a quarantine directory, and to copy the leader's.
     Resync { member: MemberId, reason: String },
     /// Let a member without a history vote as if its history were empty. `beside` is the member whose data to keep, if
     /// any member has data. It need not hear the voters in `without`, which have never had a volume.
@@ -55,8 +53,6 @@ pub enum Step {
     BoundVote { member: MemberId, bound: LogPosition },
     /// In a migration, turn a fenced observer of the old ensemble into one of `members`, the `server.N` lines of configuration
     /// `version`.
-    ///
-    /// In a *migration*, the members copy the data of another ensemble as its observers, and then take over from it.
     Promote { member: MemberId, members: String, version: Zxid },
     /// Delete the volumes of a member and its instance `uid`, so that the platform creates both again.
     /// This is for a volume that is lost or unusable. `Move` is for a member that gives up a good copy of the data.

@@ -3,7 +3,8 @@
 use crate::server_status::ServerStatus;
 use crate::zxid::Zxid;
 
-/// The state of a member's data. The flags of a [`ServerStatus`] can overlap, and [`ServerStatus::data`] alone decides which wins.
+/// The state of a member's data. The flags of a [`ServerStatus`] can overlap, and [`ServerStatus::data`] alone decides which
+/// wins.
 ///
 /// A *history* is what a member has once it has logged a transaction or has taken part in an epoch. Without one, it has no vote.
 ///

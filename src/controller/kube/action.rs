@@ -1,5 +1,5 @@
-//! Carries out the *steps* of a plan. A step is a single change, such as the restart of one member. The *planner* (`zk-plan`) has
-//! decided from an *observation* of the objects and the members that each step is safe.
+//! Carries out the steps of a plan. A step is a single change, such as the restart of one member. The planner (`zk-plan`) has
+//! decided from an observation of the objects and the members that each step is safe.
 //!
 //! There are three ways to carry out a step:
 //!
@@ -196,10 +196,10 @@ impl StepContext<'_> {
         }
 
         // The second case: the ensemble's own budget also refuses while a sidecar fails, or while another of more than three
-        // voters has not *joined*: it takes no part, or has not caught up. The planner has seen that a quorum remains, and only a
-        // restart may repair that member. Its decision holds only if no other pod was evicted or deleted since.
-        // The budget needs all voters but one. With more than three, that is stricter than a quorum, and with three it is the
-        // same. `has_unready_voter`: a voter's server is ready and its pod is not, so the budget misses a vote that exists.
+        // voters has not joined. The planner has seen that a quorum remains, and only a restart may repair that member. Its
+        // decision holds only if no other pod was evicted or deleted since. The budget needs all voters but one. With more than
+        // three, that is stricter than a quorum, and with three it is the same. `has_unready_voter`: a voter's server is ready
+        // and its pod is not, so the budget misses a vote that exists.
         let is_other_voter_down =
             plan.draft.members().iter().any(|row| row.voter && row.id != member.0 && !row.joined);
         let is_budget_too_strict =

@@ -1,15 +1,15 @@
 //! Applies all objects of one ensemble, and deletes those that are no longer wanted.
 //!
-//! A *component* is the voters or the observers, and has one StatefulSet. A *revision* identifies one pod template, and has a
-//! ConfigMap with its settings. A StatefulSet does not always hold the newest template: it holds the one that a pod should get
-//! if it is created now. The planner chooses it ([`HeldTemplate`]), so that a new template reaches one member at a time.
+//! A *component* is the voters or the observers, and has one StatefulSet. Each revision has a ConfigMap with its settings. A
+//! StatefulSet does not always hold the newest template: it holds the one that a pod should get if it is created now. The planner
+//! chooses it ([`HeldTemplate`]), so that a new template reaches one member at a time.
 //!
 //! The order is Secrets and Certificates, then the settings and the other shared objects, then the StatefulSets, and then the
 //! members' own Services. Deletions affect only objects that the resource owns. They come last, except that of a StatefulSet whose
 //! claim templates have to change.
 //!
-//! The *planner* (`zk-plan`) decides what the ensemble needs, from an *observation* of its objects and members. The objects in it
-//! come from the cache of the watches, or from the API server if the observation is *fresh*.
+//! The planner (`zk-plan`) decides what the ensemble needs, from an observation of its objects and members. The objects in it
+//! come from the cache of the watches, or from the API server if the observation is fresh.
 
 use std::collections::BTreeSet;
 
@@ -238,8 +238,8 @@ impl StepContext<'_> {
             manifest.body["metadata"]["annotations"][REFUSED] = "true".into();
         }
 
-        // In a *hibernation*, a user has asked to stop all members, and `plan.awake` has those that may still run. The replicas
-        // only go down: a member that has stopped stays so, whatever the planner still waits for.
+        // In a hibernation, `plan.awake` has the members that may still run. The replicas only go down: a member that has stopped
+        // stays so, whatever the planner still waits for.
         if observation.observed.hibernates(desired.ensemble) {
             let present = match observation.sets.get(&component).and_then(|set| set.spec.as_ref()?.replicas) {
                 Some(replicas) => u64::from(replicas.unsigned_abs()),

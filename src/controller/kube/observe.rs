@@ -1,5 +1,5 @@
-//! Observes an ensemble: reads its Kubernetes objects, and asks each member for its role, zxid and health (its *server
-//! status*). The result is the input of the *planner*, which decides on *steps*, such as the restart of a member.
+//! Observes an ensemble: reads its Kubernetes objects, and asks each member for its role, zxid and health (its server status).
+//! The result is the input of the planner, which decides on steps, such as the restart of a member.
 //!
 //! The objects usually come from the cache, which the watches fill, so they cost no requests. A *fresh* observation reads the
 //! members' pods, the StatefulSets, the ConfigMaps and the PVCs from the API server. The operator makes one before it carries out
@@ -10,8 +10,7 @@
 //! only if its owner reference names the resource. The list `configs` is not filtered in that way: `versions` says which of its
 //! ConfigMaps are the ensemble's own.
 //!
-//! An *agent* is a pod that backs up or restores the ensemble. Agents come from the cache even in a fresh observation, so none is
-//! seen until the cache is filled. An ensemble has *begun* once a quorum has had data.
+//! Agents come from the cache even in a fresh observation, so none is seen until the cache is filled.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;

@@ -2,24 +2,18 @@
 //!
 //! The planner (`zk-plan`) decides what happens to the members. This module does the I/O around it, in this order:
 //!
-//! 1. It observes: it reads the ensemble's objects, and asks each member for its role, zxid and health, the *server status*
+//! 1. It observes: it reads the ensemble's objects, and asks each member for its role, zxid and health, the server status
 //!    (`observe`). The objects usually come from a *cache* that watches fill.
-//! 2. It asks the planner for a [`Plan`]: the objects as they should be, the new status, and the *steps*. A step is a single
+//! 2. It asks the planner for a [`Plan`]: the objects as they should be, the new status, and the steps. A step is a single
 //!    change, such as the restart of one member.
 //! 3. It applies the objects (`objects`), and then carries out the steps (`action`).
-//! 4. It chooses and runs the *agents*, which are the pods that back up and restore.
+//! 4. It chooses and runs the agents.
 //! 5. It publishes the status (`publish`), and chooses the time of the next reconcile (`requeue`).
 //!
 //! No plan outlives its reconcile, so the operator may end at any moment. A step never rests on the cache alone: when one is
 //! due, the operator reads the objects from the API server and plans again. If an object or a step then fails, the
 //! operator still tries to publish the status, which names the *refusal*: the reason why the plan was not carried out.
-//!
-//! # Terms
-//!
-//! - An ensemble has *begun* once a quorum has had data. The *record* is a ConfigMap with its membership and that fact.
-//! - A *revision* identifies one pod template.
-//! - In a *migration*, the members follow an old ensemble. The *promotion* ends it: they take over, and writes wait meanwhile.
-//! - A user can *pause* the operator's work on an ensemble, or *hibernate* the ensemble, which stops its members.
+//! The *record* is a ConfigMap with the ensemble's membership, and with the fact that it has begun.
 
 use std::time::{Duration, Instant};
 
@@ -200,7 +194,7 @@ impl Cluster {
         let is_new = ensemble.status.as_ref().is_none_or(|status| status.members.is_empty());
         memory.history.set_new_resource(is_new);
 
-        // An earlier resource of this name may have left *hints* in the record: the parts of a status that no member can tell.
+        // An earlier resource of this name may have left hints in the record.
         if !ensemble.has_begun() {
             let inherited = self.applier(&ensemble).inherited_hints().await?;
             ensemble.status = inherited.or(ensemble.status);
@@ -307,8 +301,8 @@ impl Cluster {
         ownership.and(outcome)
     }
 
-    /// Why the reconcile could not carry out its plan. A permission that the operator has recently lacked for this namespace counts
-    /// even if `outcome` is good.
+    /// Why the reconcile could not carry out its plan. A permission that the operator has recently lacked for this namespace
+    /// counts even if `outcome` is good.
     async fn refusal(
         &self,
         ensemble: &ZkEnsemble,

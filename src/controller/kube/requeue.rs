@@ -3,15 +3,6 @@
 //! A change of a Kubernetes object starts a reconcile at once. No watch reports what happens inside the members, such as an
 //! election or the end of a sync, so the operator also polls. It polls often while a user waits for the result, and seldom
 //! while the ensemble is in its wanted state.
-//!
-//! # Terms
-//!
-//! - A *step* is a single change that the plan of a reconcile asks for, such as the restart of one member.
-//! - An ensemble *bootstraps* until it has *begun*, which is when a quorum has had data. It may get that data from a restore, or
-//!   from a *migration*, in which its members follow an old ensemble. The *promotion* ends a migration: the members take over, and
-//!   writes wait meanwhile.
-//! - The backup *agent* is the pod that writes backups. A user can *request* a snapshot from it, or a *drill*: a check of all
-//!   backups.
 
 use std::time::Duration;
 

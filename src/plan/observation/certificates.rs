@@ -1,6 +1,6 @@
 //! What cert-manager has made of the operator's Certificates.
 //!
-//! If the TLS settings of a ZkEnsemble, the *resource*, have an `issuerRef`, the operator creates a Certificate with the name of
+//! If the TLS settings of a ZkEnsemble, the resource, have an `issuerRef`, the operator creates a Certificate with the name of
 //! the Secret, and cert-manager writes that Secret. `usable_secrets.rs` decides from these states whether members can start with
 //! a Secret. A fault alone does not hold them up, because an earlier certificate may still do: it explains why a Secret or a name
 //! is missing.

@@ -3,15 +3,14 @@
 //!
 //! The planner has two separate findings. A member that *saw a mismatch* computed another digest than its leader sent. One of the
 //! two is wrong, and the member's count of mismatches does not show which. A member that *differs* has another digest at the same
-//! zxid than a majority of the voters. Of these two findings, only the second causes a *resync*, in which it replaces its data
-//! with the leader's.
+//! zxid than a majority of the voters. Of these two findings, only the second causes a resync.
 //!
 //! For example, A and B report the digest x at 1/5 (transaction 5 of epoch 1), and C reports y: C is *divergent*. If B is synced
 //! and has reported no digest for 1/5 yet, the difference is *unconfirmed*. If B reports z, it is *undecided*, and a person has
 //! to choose.
 //!
-//! The servers also compare their data among themselves, and report the result. One that is *suspected of
-//! divergence* (`doubt`) waits for such a comparison. One that is *outvoted* (`diverged`) has lost it.
+//! The servers also compare their data among themselves, and report the result. One that is [suspected](MemberData::Suspected)
+//! waits for such a comparison.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -108,8 +107,7 @@ fn votes(view: &EnsembleView<'_>, ids: &BTreeSet<MemberId>) -> usize {
 fn is_count_outdated(view: &EnsembleView<'_>, status: &ServerStatus) -> bool {
     // A resync that has not failed replaces the data in which the member saw the mismatch.
     let has_copied = status.resync.as_ref().is_some_and(|resync| resync.phase != ResyncPhase::Failed);
-    // An *absence* is a period in which the member had no leader. It has been with one if an absence began with the loss of a
-    // leader, or has ended.
+    // It has had a leader if one of its absences began with the loss of one, or has ended.
     let has_joined = status.absences.iter().any(|absence| absence.leader.is_some() || absence.end.is_some());
     // A single voter leads without another voter's tree to compare with.
     let has_passed_comparison = has_joined && view.membership.voters.len() > 1;
@@ -120,63 +118,65 @@ impl Consistency {
     /// Compares digests of the same version at the same zxid, and includes the mismatches that members saw.
     #[must_use]
     pub fn of(view: &EnsembleView<'_>, history: &History) -> Self {
-        let mut found = Self::compare(view);
+        let mut consistency = Self::compare(view);
 
         // A digest covers the whole tree, so a mismatch is over when the member has agreed with a majority after it.
         // `mismatch_at` is the zxid that the member had applied when it saw its last mismatch.
-        found.reporters.retain(|id| match (found.agreed.get(id), history.mismatch_at(*id)) {
+        consistency.reporters.retain(|id| match (consistency.agreed.get(id), history.mismatch_at(*id)) {
             (Some(agreed_at), Some(mismatch_at)) => *agreed_at <= mismatch_at,
             _ => true,
         });
-        found
+        consistency
     }
 
     /// Like [`Self::of`] without a history: a member stays among the `reporters` even if it has agreed with a majority since its
     /// mismatch.
     pub(crate) fn compare(view: &EnsembleView<'_>) -> Self {
-        let mut found = Self::reported_by_members(view);
+        let mut consistency = Self::reported_by_members(view);
         let comparisons = Comparison::all(view);
 
         // Each majority shows who is right at its zxid. The zxids ascend, so `agreed` keeps the highest.
         for comparison in &comparisons {
             let Some(majority) = comparison.majority(view) else { continue };
-            found.agreed.extend(majority.iter().map(|id| (*id, comparison.zxid)));
-            found
+            consistency.agreed.extend(majority.iter().map(|id| (*id, comparison.zxid)));
+            consistency
                 .divergent
                 .extend(comparison.by_digest.values().flatten().filter(|id| !majority.contains(id)));
         }
 
-        for comparison in comparisons.iter().filter(|comparison| comparison.is_open(view, &found.divergent)) {
+        for comparison in
+            comparisons.iter().filter(|comparison| comparison.is_open(view, &consistency.divergent))
+        {
             if comparison.may_be_decided(view) {
-                found.unconfirmed = Some(comparison.zxid);
+                consistency.unconfirmed = Some(comparison.zxid);
             } else {
-                found.undecided = Some(comparison.zxid);
+                consistency.undecided = Some(comparison.zxid);
             }
         }
 
         // If majorities at different zxids contradict each other, no majority is right at all of them.
-        let right_voters = view.membership.voters.difference(&found.divergent).count();
-        if right_voters < view.membership.quorum() && found.undecided.is_none() {
+        let right_voters = view.membership.voters.difference(&consistency.divergent).count();
+        if right_voters < view.membership.quorum() && consistency.undecided.is_none() {
             let last_difference = comparisons.iter().rfind(|comparison| comparison.shows_difference());
-            found.undecided = last_difference.map(|comparison| comparison.zxid);
+            consistency.undecided = last_difference.map(|comparison| comparison.zxid);
         }
 
         // `divergent` causes a resync, which replaces data. While a difference is open, that data may be the right one.
-        if found.undecided.is_some() || found.unconfirmed.is_some() {
-            found.divergent.clear();
+        if consistency.undecided.is_some() || consistency.unconfirmed.is_some() {
+            consistency.divergent.clear();
         }
-        found
+        consistency
     }
 
     /// What the members have found out themselves.
     fn reported_by_members(view: &EnsembleView<'_>) -> Self {
-        let mut found = Self::default();
+        let mut consistency = Self::default();
         for member in &view.members {
             let Some(status) = member.server_status() else { continue };
             let has_open_mismatch = status.digest_mismatches > 0 && !is_count_outdated(view, status);
             let finding = match member.data {
-                MemberData::Diverged => &mut found.outvoted,
-                MemberData::Suspected => &mut found.in_doubt,
+                MemberData::Diverged => &mut consistency.outvoted,
+                MemberData::Suspected => &mut consistency.in_doubt,
                 // No data is left to which a count of mismatches could apply.
                 MemberData::Unknown | MemberData::Blank => continue,
                 MemberData::Loading
@@ -187,12 +187,12 @@ impl Consistency {
                     if !has_open_mismatch {
                         continue;
                     }
-                    &mut found.reporters
+                    &mut consistency.reporters
                 }
             };
             finding.insert(member.id);
         }
-        found
+        consistency
     }
 
     /// Whether `id` has the digest of a majority of the voters at some reported zxid. It may still be `divergent` at another.

@@ -1,7 +1,7 @@
 //! What a member is fenced for.
 //!
-//! A member stores only the reason of its fence, a text. That text is the stored form of a [`Fence`], and only this file writes and
-//! reads it. The texts must not change: fences outlast an upgrade and a rollback of the operator.
+//! A member stores only the reason of its fence, a text. That text is the stored form of a [`Fence`], and only this file writes
+//! and reads it. The texts must not change: fences outlast an upgrade and a rollback of the operator.
 
 use k8s_openapi::jiff::Timestamp;
 

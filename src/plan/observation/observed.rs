@@ -1,8 +1,4 @@
 //! What an adapter saw of an ensemble. The planner has no other information about the world.
-//!
-//! The *platform* runs the members: Kubernetes, or the runner of local processes. Its *adapter* gathers these values, and calls
-//! the planner. An ensemble has *begun* when its first start, the *bootstrap*, is complete. A member has a *history* if it has
-//! transactions or has taken part in an epoch. In a *migration*, the members take over from a running *old ensemble*.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,7 +21,7 @@ pub struct Observed {
     /// How the platform places members.
     pub layout: Layout,
     /// The membership that was recorded last: first that of the bootstrap, then [`crate::Plan::membership`] of each
-    /// reconcile. None before the bootstrap.
+    /// reconcile. None until the ensemble has *begun*: a quorum has had data, so its first start, the *bootstrap*, is complete.
     pub membership: Option<Membership>,
     /// The members that were recorded when none of them had data, until the ensemble has begun.
     pub first_members: Option<Membership>,
@@ -113,7 +109,8 @@ pub struct NodeCapacity {
     pub zones: usize,
 }
 
-/// What is known of the old ensemble of a migration.
+/// What is known of the *old ensemble*: a running ZooKeeper from which the members take over. In this *migration*, they first
+/// follow it as observers, and are then promoted to voters of their own.
 #[derive(Clone, Debug, Default)]
 pub struct OldEnsemble {
     /// What members see of it. While a member has a leader, one report is enough.
@@ -166,8 +163,8 @@ impl Observed {
         self.membership.is_none() && ensemble.spec.old_ensemble().is_some()
     }
 
-    /// Whether the members are to stop. An ensemble first begins, so that it has a record of its members. It also first
-    /// replaces deleted PVCs, whose data would end with the pods, and fills new volumes.
+    /// Whether the ensemble *hibernates*: all members are to stop, and their volumes stay. It first begins, so that it has a
+    /// record of its members. It also first replaces deleted PVCs, whose data would end with the pods, and fills new volumes.
     #[must_use]
     pub fn hibernates(&self, ensemble: &Ensemble) -> bool {
         let keeps_data = |members: &Membership| !members.ids().any(|id| self.has_deleted_claim(id));

@@ -1,10 +1,9 @@
-//! What the reports of the members say about the *old ensemble*: the running ZooKeeper from which a migration takes over.
+//! What the reports of the members say about the [`OldEnsemble`].
 //!
-//! During a migration, the *members* (the pods of this operator) follow the old servers as observers.
+//! During a migration, the members (the pods of this operator) follow the old servers as observers.
 //!
 //! Each member reports which old servers it reaches, and a *summary* of those that serve: their version, mode, zxid and clients.
-//! `old.ending` has the old voters whose pods Kubernetes is ending for good. The *promotion* makes the members an ensemble of
-//! their own.
+//! `old.ending` has the old voters whose pods Kubernetes is ending for good.
 
 use std::collections::{BTreeMap, BTreeSet};
 

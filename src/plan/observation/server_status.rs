@@ -1,8 +1,4 @@
 //! The server status of a member (`/commands/member`), and what it means by the operator's own conventions.
-//!
-//! A *fenced* member was told to take no part, and reports the reason that it was given. In a *resync*, the operator fences a
-//! member, which then moves its data into a *quarantine* directory and copies the leader's. A *kept history* is retained data
-//! with transactions that the member's leader never had.
 
 use zk_crd::ZkEnsemble;
 
@@ -16,9 +12,9 @@ pub(crate) fn has_leader(status: &ServerStatus) -> bool {
     status.synced && status.leader_id.is_some()
 }
 
-/// Whether a member of a migration has left the old ensemble for good. In a *migration*, members observe an old ensemble, and
-/// report that as `following`, until the operator *promotes* them to voters of their own. The promotion gives them a
-/// configuration with a version above 0. The version 0 is only the list of servers with which a member was started.
+/// Whether a member of a migration has left the old ensemble for good. Until its promotion, a member reports `following`. The
+/// promotion gives them a configuration with a version above 0. The version 0 is only the list of servers with which a member was
+/// started.
 pub(crate) fn is_promoted(status: &ServerStatus) -> bool {
     !status.following && status.config_version.0 > 0
 }

@@ -1,8 +1,5 @@
 //! How far the members are on the way to the [`TransitionStage`] that the resource asks for.
 //!
-//! A *template* is what a member is started from, and a *revision* is its name. A *stage* is part of both. It has one *level* for
-//! TLS between members, and one for session passwords that derive from a secret: `Off`, `Accepted`, `Preferred` or `Required`.
-//!
 //! A change to TLS takes three rollouts: all members accept TLS, all dial with it, and none accepts anything else. Only members
 //! at neighbouring levels can run together. So the next level is at most one away from each level that is in use. Session
 //! passwords change in the same way. The exception is TLS that is removed during an outage: see `next_tls`.
@@ -19,7 +16,7 @@ use crate::template::transition::{TransitionLevel, TransitionStage};
 pub(crate) fn next(ensemble: &Ensemble, observed: &Observed) -> TransitionStage {
     let wanted = TransitionStage::wanted(ensemble);
     // No membership is recorded before the bootstrap. Members do not connect to each other yet, so they can begin at any stage.
-    // But a *migration* takes over an old ensemble or its volumes. Those sessions have the passwords of Apache ZooKeeper, so the
+    // But a migration takes over an old ensemble or its volumes. Those sessions have the passwords of Apache ZooKeeper, so the
     // session level begins at `Off`.
     if observed.membership.is_none() {
         let old = ensemble.spec.bootstrap.as_ref();

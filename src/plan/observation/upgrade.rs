@@ -4,11 +4,6 @@
 //! until the adapter, which calls the planner, clears `Observed::upgrade_delay`, because the operator changes only a few
 //! ensembles at a time. If the resource's part of the template changes, the members restart anyway, and the new template is used
 //! at once. An operator with another `--server-image` counts as a new one.
-//!
-//! The *template* is that of the members' pods, so a new one restarts every member.
-//!
-//! A *release* is the operator's part of a template, and a *revision* identifies the whole template. A *stage* says how far a
-//! change of TLS or of session passwords is, which takes several rollouts.
 
 use super::observed::Observed;
 use super::stage_progress;

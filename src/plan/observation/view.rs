@@ -1,17 +1,6 @@
 //! The observed ensemble as the planner sees it: which member leads, and the health of each member.
 //!
-//! A member has *joined* when all of this is true: it is the one leader or follows it, both say that it is synced, its epochs in
-//! memory and on disk are the leader's, it has caught up, and it is not preparing to stop. A member is *counted* if the leader
-//! lists it as synced, whatever the member itself says. A *non-member* is a server that exists and is not in the configuration.
-//!
 //! A server status counts only if the server that answers has the id of the member that was asked.
-//!
-//! The *adapter* is the code that observes the members and calls the planner. The *platform* runs the members: Kubernetes, or the
-//! runner of local processes. A *revision* identifies a template, and the *target* is the one that members should run. A *fenced*
-//! member was told to take no part. In a *resync*, a member replaces its data with the leader's.
-//!
-//! An ensemble has *begun* when its first start is complete. In a *migration*, the members first follow a running *old ensemble*
-//! as observers, and then take over from it.
 
 use std::collections::BTreeSet;
 
@@ -57,9 +46,10 @@ pub enum MemberHealth {
     Terminating,
     /// It runs and does not answer.
     Silent,
-    /// It answers, but has not joined: see the module's comment.
+    /// It answers, but has not joined.
     NotJoined,
-    /// It has joined.
+    /// It has *joined*: it is the one leader or follows it, both say that it is synced, its epochs in memory and on disk are the
+    /// leader's, it has caught up, and it is not preparing to stop.
     Joined,
 }
 
@@ -97,7 +87,7 @@ pub struct MemberView<'a> {
     pub fence: Option<Fence>,
     /// Transactions that it is behind the leader. None if that is unknown.
     pub lag: Option<i64>,
-    /// Whether it exists at another revision than the target.
+    /// Whether it is *outdated*: it exists at another revision than the target.
     pub outdated: bool,
     /// Its node or its volume, if it has lost one.
     pub loss: Option<Loss<'a>>,
@@ -112,7 +102,7 @@ pub struct EnsembleView<'a> {
     pub membership: Membership,
     /// The names of the members.
     pub names: Names,
-    /// The revision that members should have.
+    /// The *target*: the revision that all members should run.
     pub target: Revision,
     /// The last revision that every member joined with, as the last status recorded it.
     pub completed: Option<Revision>,
@@ -122,7 +112,8 @@ pub struct EnsembleView<'a> {
     pub leadership: Leadership<'a>,
     /// Every member, voters first.
     pub members: Vec<MemberView<'a>>,
-    /// Pods or processes that exist and are not in the configuration: new members, and members that were removed.
+    /// The *non-members*: pods or processes that exist and are not in the configuration: new members, and members that were
+    /// removed.
     pub non_members: Vec<MemberView<'a>>,
     /// Set if the data does not fit into the memory limit of the target revision.
     pub too_small: Option<TooSmall>,
@@ -243,7 +234,7 @@ impl<'a> EnsembleView<'a> {
         self.members.iter().filter(|member| member.revision() == Some(revision)).count()
     }
 
-    /// Whether more than one member may get the target revision: a member serves with it now, or all members once
+    /// Whether the target is *proven*, so that more than one member may get it: a member serves with it now, or all members once
     /// joined with it.
     #[must_use]
     pub fn proven(&self) -> bool {
@@ -346,7 +337,7 @@ impl<'a> EnsembleView<'a> {
         self.members.iter().chain(&self.non_members)
     }
 
-    /// Whether the leader counts `id` as synced. The answer of `id` itself does not matter.
+    /// Whether the leader *counts* `id`: it lists it as synced. The answer of `id` itself does not matter.
     #[must_use]
     pub fn counted(&self, id: MemberId) -> bool {
         self.leader().is_some_and(|leader| counts(leader, id))
@@ -402,7 +393,7 @@ impl<'a> MemberView<'a> {
         self.observed.is_some_and(|member| member.server_ready)
     }
 
-    /// Whether it has joined and the platform sends it clients.
+    /// Whether it *serves*: it has joined, and the platform sends it clients.
     #[must_use]
     pub fn serves(&self) -> bool {
         self.health == MemberHealth::Joined && self.unready().is_none()
@@ -422,8 +413,9 @@ impl<'a> MemberView<'a> {
         Some(self.loss?.describe(ensemble, &self.name))
     }
 
-    /// Whether no node that answers can use its volume: its only node is down (`CutOff`), no node matches its affinity
-    /// (`Stranded`), or its node cannot mount it (`Unmounted`). With `Loss::Node`, another node could use the volume.
+    /// Whether it *lacks its volume*, because no node that answers can use that: its only node is down (`CutOff`), no node
+    /// matches its affinity (`Stranded`), or its node cannot mount it (`Unmounted`). With `Loss::Node`, another node could use
+    /// the volume.
     pub(crate) fn lacks_volume(&self) -> bool {
         matches!(self.loss, Some(Loss::CutOff(_) | Loss::Stranded(_) | Loss::Unmounted(_)))
     }
@@ -514,7 +506,8 @@ impl<'a> MemberView<'a> {
         Some(told.split_once("Cause: ").map_or(told, |(_, cause)| cause))
     }
 
-    /// Whether its resync has lasted for at least `seconds`. Its template may keep it from reaching the leader.
+    /// Whether it is *stuck*: its resync has lasted for at least `seconds`, and it is not fenced. Its template may keep it from
+    /// reaching the leader.
     #[must_use]
     pub fn stuck(&self, seconds: i64) -> bool {
         let Some(status) = self.server_status() else { return false };

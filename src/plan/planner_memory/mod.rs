@@ -28,7 +28,7 @@ pub struct Ensemble {
 }
 
 impl Ensemble {
-    /// Whether the memory shows that the ensemble has *begun*: a quorum has had data, so its first start is complete.
+    /// Whether the memory shows that the ensemble has begun.
     pub(crate) fn has_begun(&self) -> bool {
         self.memory.configuration.is_some()
     }

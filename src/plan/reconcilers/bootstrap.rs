@@ -7,9 +7,8 @@
 //! and only then lets them begin empty. It records that the ensemble has begun when a quorum has a history, or when a user has
 //! chosen the member whose data to keep.
 //!
-//! The first record is `observed.first_members`, and the second
-//! `observed.membership`. In a *restore*, the first voter gets the data of a backup or of old volumes. In a *migration*, the
-//! members get theirs from a running ensemble (`migration.rs`).
+//! The first record is `observed.first_members`, and the second `observed.membership`. In a *restore*, the first voter gets the
+//! data of a backup or of old volumes. In a migration, the members get theirs from a running ensemble (`migration.rs`).
 
 use std::collections::BTreeSet;
 

@@ -18,14 +18,13 @@ use crate::planner_memory::Ensemble;
 pub(crate) struct ReconcileContext<'a> {
     /// The resource: what the user wants, and what the planner remembers.
     pub(crate) ensemble: &'a Ensemble,
-    /// What the adapter saw. That is the code around the planner that talks to Kubernetes, or runs local processes.
+    /// What the adapter saw.
     pub(crate) observed: &'a Observed,
     /// Who leads, and the health of each member.
     pub(crate) view: &'a EnsembleView<'a>,
     /// Whose data differs.
-    pub(crate) found: &'a Consistency,
-    /// What the rolling restart would do if no other sub-reconciler came first. A *sub-reconciler* plans one kind of work, such
-    /// as scaling or restarts, and they have an order of priority.
+    pub(crate) consistency: &'a Consistency,
+    /// What the rolling restart would do if no other sub-reconciler came first.
     pub(crate) rollout: &'a Rollout,
     pub(crate) now: Timestamp,
 }
@@ -51,7 +50,7 @@ impl<'a> ReconcileContext<'a> {
         self.ensemble.spec.rollout.settle_seconds.into()
     }
 
-    /// Whether the member has been *joined*, which is synced with the leader and caught up, for [`Self::settle_seconds`].
+    /// Whether the member has been joined for [`Self::settle_seconds`].
     pub(crate) fn settled(&self, id: MemberId) -> bool {
         self.observed.history.settled(id, self.settle_seconds(), self.now)
     }
@@ -65,7 +64,7 @@ impl<'a> ReconcileContext<'a> {
     /// when a step needs a quorum with the right data.
     pub(crate) fn healthy_voters(&self) -> BTreeSet<MemberId> {
         let synced = self.view.synced_voters().into_iter();
-        synced.filter(|id| self.settled(*id) && !self.found.divergent.contains(id)).collect()
+        synced.filter(|id| self.settled(*id) && !self.consistency.divergent.contains(id)).collect()
     }
 
     /// The voter that should take over from the leader: among the healthy voters that `fits` accepts and whose disks have

@@ -3,9 +3,6 @@
 //!
 //! Kubernetes keeps a deleted PVC for as long as its pod exists. So the data can be saved until then, and any restart of such a
 //! member deletes its copy: see [`super::gate::keeps_data`].
-//!
-//! A *kept history* is a directory in which a member has retained transactions that its leader never had. It may be the only copy
-//! of acknowledged writes, and it ends with the PVC.
 
 use super::context::ReconcileContext;
 use super::kept_history::{blocking_history, kept_history};

@@ -1,5 +1,5 @@
-//! Fences members on request. A *fenced* member runs and keeps its data, but takes no part in the ensemble, also after a restart.
-//! The annotation `zkensemble.dev/fence` lists the members to fence. A member that is no longer listed takes part again.
+//! Fences members on request. The annotation `zkensemble.dev/fence` lists the members to fence. A member that is no longer listed
+//! takes part again.
 //!
 //! A user who fences several members does so on purpose, so other fenced members are no reason to refuse. The loss of
 //! the quorum is.
@@ -42,15 +42,14 @@ fn fence(context: &ReconcileContext<'_>, id: MemberId) -> ReconcileOutcome {
         return ReconcileOutcome::Idle;
     }
 
-    // In a *resync*, the member replaces its data with the leader's. A fence would leave it without any. The member may have
-    // begun the resync by itself.
+    // A fence in the middle of a resync would leave the member without data. It may have begun the resync by itself.
     if resync::runs_on_request(context, id) || member.is_resyncing() {
         return ReconcileOutcome::InProgress(format!(
             "{} must wait {WHAT}: it takes over the leader's data",
             context.pod(id)
         ));
     }
-    // The *gate* is closed, and the fence must wait, unless there is one leader and the other healthy voters are a quorum.
+    // The gate is closed, and the fence must wait, unless there is one leader and the other healthy voters are a quorum.
     if member.voter
         && let Err(closed) = gate::quorum_remains(context, id, context.view.membership.quorum())
     {

@@ -9,12 +9,6 @@
 //! - [`may_discard_data`] and [`may_discard_idle_data`] say whether a member may give up its data now.
 //! - [`all_joined`], [`quorum_remains`] and [`consistent`] are the parts from which other steps build their gates.
 //!
-//! A member has *joined* when it is synced with the one leader and has caught up. It has *settled* when it has stayed joined for
-//! `spec.rollout.settleSeconds`, in at least two reconciles. The leader *counts* the members that it lists as synced. A *fenced*
-//! member was told to take no part. In a *resync*, a member replaces its data with the leader's. The *target* is the revision of
-//! the template that all members should run, and a member with another one is *outdated*. The *platform* is Kubernetes, or the
-//! runner of local processes.
-//!
 //! A closed gate returns the first condition that fails, so that the user sees what the operator waits for.
 
 use std::collections::BTreeSet;
@@ -34,7 +28,8 @@ use crate::observation::view::{EnsembleView, Leadership, MemberHealth, MemberVie
 /// Why a member that joined a moment ago does not count yet.
 const SETTLING: &str = "it is settling";
 
-/// Why a gate is closed. The texts contain no zxid, time or size of the data, so that the same situation has the same text.
+/// Why a *gate*, the check that the ensemble can afford a step now, is closed. The texts contain no zxid, time or size of the
+/// data, so that the same situation has the same text.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum GateClosed {
     /// No member that answers leads.
@@ -249,12 +244,10 @@ fn earlier_steps_ended(
     Ok(())
 }
 
-/// Whether an outdated member is *stuck*, which means that its resync has lasted for `deadline` seconds, and `id` need not wait
-/// for it, because `id` is stuck too, or an earlier template broke `id`. Neither member takes part, so the restart costs the
-/// quorum nothing.
+/// Whether an outdated member is [stuck](MemberView::stuck), and `id` need not wait for it, because `id` is stuck too, or is an
+/// orphan. Neither member takes part, so the restart costs the quorum nothing.
 fn may_bypass_stuck_resyncs(view: &EnsembleView<'_>, id: MemberId, deadline: i64) -> bool {
     let Some(member) = view.member(id) else { return false };
-    // An *orphan* takes no part, and has an old revision with which no member is known to have joined.
     let is_broken =
         if member.is_fenced_or_resyncing() { member.stuck(deadline) } else { view.is_orphan(member) };
     is_broken && view.members.iter().any(|other| is_stuck_at_old_revision(other, deadline))
@@ -408,7 +401,7 @@ pub(crate) fn may_discard_idle_data(context: &ReconcileContext<'_>, id: MemberId
 /// Whether the leader's data may be copied: it is not known to differ from the majority's.
 pub(crate) fn leader_not_divergent(context: &ReconcileContext<'_>) -> Result<(), GateClosed> {
     let leader = one_leader(context.view)?;
-    if context.found.divergent.contains(&leader) {
+    if context.consistency.divergent.contains(&leader) {
         return Err(GateClosed::Divergent(vec![leader]));
     }
     Ok(())
@@ -418,7 +411,7 @@ pub(crate) fn leader_not_divergent(context: &ReconcileContext<'_>) -> Result<(),
 /// a difference would show. While members are missing, a difference may go unseen.
 pub(crate) fn leader_confirmed(context: &ReconcileContext<'_>) -> Result<(), GateClosed> {
     let leader = one_leader(context.view)?;
-    if !context.found.agrees(leader) {
+    if !context.consistency.agrees(leader) {
         return Err(GateClosed::Unconfirmed);
     }
     Ok(())
@@ -469,18 +462,18 @@ pub(crate) fn quorum_remains(
 /// Whether no difference between the members' data is known.
 ///
 /// The operator compares the digests that members report for the same zxid. `GateClosed` explains the four findings.
-pub(crate) fn consistent(found: &Consistency) -> Result<(), GateClosed> {
-    if found.undecided.is_some() {
+pub(crate) fn consistent(consistency: &Consistency) -> Result<(), GateClosed> {
+    if consistency.undecided.is_some() {
         return Err(GateClosed::Undecided);
     }
-    if found.unconfirmed.is_some() {
+    if consistency.unconfirmed.is_some() {
         return Err(GateClosed::Unconfirmed);
     }
-    if !found.divergent.is_empty() {
-        return Err(GateClosed::Divergent(found.divergent.iter().copied().collect()));
+    if !consistency.divergent.is_empty() {
+        return Err(GateClosed::Divergent(consistency.divergent.iter().copied().collect()));
     }
-    if !found.reporters.is_empty() {
-        return Err(GateClosed::MismatchSeen(found.reporters.iter().copied().collect()));
+    if !consistency.reporters.is_empty() {
+        return Err(GateClosed::MismatchSeen(consistency.reporters.iter().copied().collect()));
     }
     Ok(())
 }

@@ -1,6 +1,6 @@
 //! Asks the leader to hand over before it is restarted, removed or made to replace its data, or before its disk is full.
 //!
-//! In a *handover*, the leader resigns in favour of a chosen successor, and stays in the ensemble. It is a step of its own, so
+//! A handover is a step of its own, so
 //! that the next step affects a member that no longer leads. An election takes a moment, and a server may not hand over. So the
 //! status counts the attempts, and the planner waits between them:
 //!

@@ -4,9 +4,6 @@
 //! The platform, such as a StatefulSet, removes the voters from the highest id down. So the leader is asked to hand over to the
 //! voter with the lowest id before the others stop. Then no leader stops while other voters still run and would hold an election.
 //! If that voter is not ready or the leader does not hand over, they stop anyway.
-//!
-//! The *backup agent* is a pod that copies the members' data. In a *handover*, the leader resigns so that a chosen voter wins the
-//! next election.
 
 use super::context::ReconcileContext;
 use super::handover::{Handover, hand_over};

@@ -1,7 +1,7 @@
 //! Decides which old data may hold up the replacement of a deleted PVC.
 //!
-//! A member retains old data in directories beside its live data. A *kept history* is such a directory with transactions that its
-//! leader never had. The *rescue* gives a member with a deleted PVC a new one (`deleted_pvcs.rs`), which ends all its old data.
+//! A member retains old data in directories beside its live data. If its PVC was deleted, its rescue (`deleted_pvcs.rs`) ends
+//! all that old data, also a kept history.
 
 use super::context::ReconcileContext;
 use crate::observation::view::MemberView;

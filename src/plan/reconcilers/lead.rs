@@ -1,12 +1,8 @@
 //! Makes a voter the leader, because a user asked for it. The request ends as soon as the operator sees that voter lead, so it
 //! never works against a later handover.
 //!
-//! If the members have no leader because their data differs, the request also says whose data counts. A member that is *suspected
-//! of divergence* (`doubt` in its status) takes no clients until other members have confirmed its data. `Step::Trust` lets its
-//! data count without them.
-//!
-//! A request is an annotation with a member and a time. In a *handover*, the leader resigns so that a chosen voter wins the next
-//! election. A voter has *settled* if it has been in sync for `spec.rollout.settleSeconds`.
+//! If the members have no leader because their data differs, the request also says whose data counts. `Step::Trust` lets the
+//! data of a suspected member count, although no other member has confirmed it.
 
 use zk_crd::{LEAD, RequestKind, RequestState};
 use zk_member_api::MemberData;

@@ -1,7 +1,7 @@
 //! The migration from a running ensemble.
 //!
 //! The members first observe the old ensemble, and then take over from it. *Promoting* a member turns it from such an observer
-//! into a voter of the new ensemble. A *fenced* member runs and keeps its data, but follows no leader and does not vote.
+//! into a voter of the new ensemble.
 //!
 //! A write that the old ensemble acknowledged may have reached only one member. So the takeover needs all members, and the one
 //! with the newest data must lead. It has four steps, each derived from what the members report:

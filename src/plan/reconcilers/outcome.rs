@@ -1,21 +1,19 @@
 //! The sub-reconcilers, which are the operator's reasons to act, and the outcome with which each answers in a reconcile.
 //!
-//! `priority.rs` has their order. In a *resync*, a member replaces its data with the leader's. A *fenced* member was told to take
-//! no part in the ensemble.
+//! `priority.rs` has their order.
 
 use crate::step::Step;
 
 /// A reason for the operator to act.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SubReconciler {
-    /// The ensemble starts for the first time: empty, on restored data, or by a *migration*, in which its members take over from
-    /// another running ensemble.
+    /// The ensemble starts for the first time: empty, on restored data, or by a migration.
     Bootstrap,
     /// A user asked to stop all members.
     Hibernation,
     /// Members that are down are started again. That cannot reduce the number of members that serve.
-    LostMembers,
-    /// There is no leader, and a voter with a new volume can safely help to elect one. The operator gives it a *bound* on what it
+    DownMembers,
+    /// There is no leader, and a voter with a new volume can safely help to elect one. The operator gives it a bound on what it
     /// may have acknowledged, and it votes only for a candidate that has that much.
     VoteBound,
     /// A majority lost its data, and a user chose the member whose data to keep.
@@ -32,7 +30,7 @@ pub enum SubReconciler {
     Replacement,
     /// A member's files are faulty. A resync repairs them, or for epoch files a change of leader.
     Files,
-    /// Members are restarted with the current *template*, the pod spec that follows from the resource.
+    /// Members are restarted with the current template.
     Rollout,
     /// A member whose volume grew is restarted, because its file system grows only then.
     Volumes,
@@ -56,7 +54,7 @@ impl SubReconciler {
         match self {
             Self::Bootstrap => "the first start",
             Self::Hibernation => "the hibernation",
-            Self::LostMembers => "the members that are down",
+            Self::DownMembers => "the members that are down",
             Self::VoteBound => "the vote of a member with a new volume",
             Self::Recovery => "the recovery",
             Self::Fencing => "a fence",
@@ -117,7 +115,10 @@ impl From<Step> for ReconcileOutcome {
 
 impl std::fmt::Display for SubReconciler {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        // The variant's name is the sub-reconciler's name.
-        write!(f, "{self:?}")
+        // `status.activity` shows these words, so they must not change with the name of a variant.
+        match self {
+            Self::DownMembers => f.write_str("LostMembers"),
+            other => write!(f, "{other:?}"),
+        }
     }
 }

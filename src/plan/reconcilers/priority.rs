@@ -1,20 +1,16 @@
 //! The priority order of the sub-reconcilers.
 //!
-//! A *sub-reconciler* is one reason for the operator to act: see [`SubReconciler`]. Several may want to act on an ensemble at
-//! once. [`RECONCILER_ORDER`] is their order, and no other place defines one. The first that can act does so, and no other acts
-//! in that reconcile.
+//! Several may want to act on an ensemble at once. [`RECONCILER_ORDER`] is their order, and no other place defines one. The first
+//! that can act does so, and no other acts in that reconcile.
 //!
 //! A sub-reconciler that has to wait does not block those after it, except `LeadersNode` (see `pins_leader`). Otherwise a member
 //! that never comes back would block the new template that could repair it. So the order does not keep two steps from
-//! overlapping. The *gates* in `gate.rs` do: they let a member that takes part stop only when all earlier steps have ended. Only
-//! a hibernation and the first start stop such members without them.
+//! overlapping. The gates in `gate.rs` do: they let a member that takes part stop only when all earlier steps have ended. Only a
+//! hibernation and the first start stop such members without them.
 //!
 //! Maintenance is outside this order. Whichever sub-reconciler acts, the operator grows volumes and purges old logs (`storage`),
 //! tells members their zones (`nodes`), and tells them whether they may repair themselves (`resync::permissions`). These steps
 //! stop no member and wait for none, and sub-reconcilers may depend on them.
-//!
-//! The *rollout* restarts members with a new template. In a *resync*, a member replaces its data with the leader's. A *migration*
-//! is a first start in which the members join an ensemble that already runs elsewhere.
 
 use super::context::ReconcileContext;
 use super::outcome::{ReconcileOutcome, SubReconciler};
@@ -30,12 +26,12 @@ type ReconcileFn = fn(&ReconcileContext<'_>) -> ReconcileOutcome;
 /// All sub-reconcilers, the most urgent first: those that start or stop the ensemble, those that bring back members and the
 /// quorum, those that protect or repair data, and then the planned changes.
 const RECONCILER_ORDER: [(SubReconciler, ReconcileFn); 20] = [
-    // The first start. The rollout's planner has already decided on it, on `LostMembers` and on `Rollout`.
+    // The first start. The rollout's planner has already decided on it, on `DownMembers` and on `Rollout`.
     (SubReconciler::Bootstrap, |context| context.rollout.outcome_for(SubReconciler::Bootstrap)),
     // A user asked to stop all members.
     (SubReconciler::Hibernation, hibernation::decide),
     // Starts members that are down, which cannot reduce the number that serve.
-    (SubReconciler::LostMembers, |context| context.rollout.outcome_for(SubReconciler::LostMembers)),
+    (SubReconciler::DownMembers, |context| context.rollout.outcome_for(SubReconciler::DownMembers)),
     // Without a leader, lets a voter with a new volume help to elect one, if that is safe.
     (SubReconciler::VoteBound, vote_bound::decide),
     // A majority has lost its data, and a user has chosen the member whose data counts.
@@ -126,9 +122,8 @@ fn may_run(context: &ReconcileContext<'_>, reconciler: SubReconciler, so_far: &D
 
 /// Whether the leader stays on a failing node while `waiting` waits.
 ///
-/// A sub-reconciler may wait for the present leader to *settle*, which is to stay in sync for some seconds. If the leader moved
-/// meanwhile, the two would hand over back and forth without end. But a request of a user or a new member may wait for hours, and
-/// a failing node cannot.
+/// A sub-reconciler may wait for the present leader to settle. If the leader moved meanwhile, the two would hand over back and
+/// forth without end. But a request of a user or a new member may wait for hours, and a failing node cannot.
 fn pins_leader(context: &ReconcileContext<'_>, waiting: SubReconciler) -> bool {
     match waiting {
         SubReconciler::Move
@@ -149,7 +144,7 @@ impl Decision {
         // The rollout's message describes its own steps.
         let is_rollouts_step = matches!(
             self.reconciler,
-            Some(SubReconciler::Bootstrap | SubReconciler::LostMembers | SubReconciler::Rollout)
+            Some(SubReconciler::Bootstrap | SubReconciler::DownMembers | SubReconciler::Rollout)
         );
         if !is_rollouts_step {
             parts.extend(self.steps.iter().map(|step| step.describe(&context.view.names)));

@@ -1,6 +1,6 @@
 //! Recovers an ensemble in which a majority of the voters lost its data. A user chooses the member whose data to keep.
 //!
-//! A member without data has no *history*, not even an empty one. Such members have no vote, so no member can lead. The operator
+//! A member without data has no history, not even an empty one. Such members have no vote, so no member can lead. The operator
 //! lets some of them vote as if their history were empty, until there is a quorum again. They are always fewer than a quorum, so
 //! a member that elects a leader with them has real data. The longest log wins the election, and the others copy it.
 //!
@@ -15,14 +15,7 @@
 //! # Terms
 //!
 //! - The *survivor* is the member that the user chose. To *begin empty* is to vote as if one's history were empty.
-//! - A *fenced* member was told to take no part. In a *resync*, a member is fenced and then replaces its data with the leader's.
-//! - A member *lacks its volume* if no node that answers can use or mount it. It is *cut off* if the volume is on a node that
-//!   does not answer, where its pod may still run.
 //! - A voter without data is *covered* if another voter has all that it acknowledged. It can then vote without a recovery.
-//! - A member is *unusable* if it runs and reports that its files are damaged or wrong. It *has data* (`has_data`) if it has a
-//!   history, even an empty one, and is neither unusable nor fenced. Such a member votes.
-//! - A member *waits with files* if those are restored or copied, and an absent voter may have later writes. It does not vote, but
-//!   it has not lost its data.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -201,7 +194,7 @@ fn new_volume(context: &ReconcileContext<'_>, member: &MemberView<'_>) -> Option
     Some(Step::Replace { member: member.id, uid: member.observed?.uid.clone(), reason: REASON.to_owned() })
 }
 
-/// Lets one more voter that waits with files vote with them. The user has given up what only the absent voters have.
+/// Lets one more voter with unverified files vote with them. The user has given up what only the absent voters have.
 fn end_wait(context: &ReconcileContext<'_>, voters: &[&MemberView<'_>], survivor: MemberId) -> Option<Step> {
     // The survivor comes first, or the others could elect a leader without its data.
     let next = voters

@@ -1,16 +1,9 @@
 //! Decides whether a change of settings reaches the members without a rollout.
 //!
-//! Members can *reload* some settings of `spec.config` while they run, such as `maxClientCnxns`.
+//! Members can *reload* some settings of `spec.config` while they run, such as `maxClientCnxns`. Each revision has its own
+//! `zoo.cfg`.
 //!
 //! # Terms
-//!
-//! - The *template* is all that members are started with: the image, the settings, the resources and so on. A *revision* is a
-//!   hash of it, and each revision has its own `zoo.cfg`.
-//! - The *target* is the revision that all members should run. A member with another one is *outdated*, and a rollout restarts
-//!   it. `view.completed` is the last revision whose rollout was complete, according to the previous status.
-//! - A `Release` is the part of the template that comes from the operator's version, such as the probes and the default image.
-//! - A `TransitionStage` says how far a template is in switching quorum TLS or secret session passwords on or off. Each takes
-//!   several rollouts.
 //! - The *base* of a revision is the string `REVISION/HASH`, where `HASH` covers the template without the reloadable settings.
 //! - The *hint* is the base that the status holds in `status.rollout.lastCompletedBase`. It is that of the last completed
 //!   revision, and is there only if the members of that revision can reload.

@@ -1,11 +1,8 @@
 //! Moves a healthy member to a new volume: on another node because a user asked for it, in a new storage class, or in place of
 //! a deleted PVC.
 //!
-//! The member gives up a good copy of the data. It starts empty, and copies the leader's. So it passes *gates*, the checks in
-//! `gate.rs`: that all members have joined, that the ensemble can do without this one, and that it can spare its data.
-//!
-//! A member has *joined* if it is synced with the leader and has caught up. A *kept history* is a directory in which it has
-//! retained transactions that its leader never had. Such old data ends with the volume.
+//! The member gives up a good copy of the data. It starts empty, and copies the leader's. So it passes the gates: all members
+//! have joined, the ensemble can do without this one, and it can spare its data.
 
 use zk_crd::{MOVE, Phase, RequestKind, RequestState};
 
@@ -115,9 +112,8 @@ fn begin(context: &ReconcileContext<'_>, id: MemberId, purpose: RelocationPurpos
 
 /// Why the member must keep its volume, however healthy the others are.
 fn obstacle(context: &ReconcileContext<'_>, member: &MemberView<'_>) -> Option<String> {
-    // The *rollout* restarts the members with a new pod template. A member is *tied* if its volume is on a node that takes no new
-    // pod. The rollout cannot restart it, so it may move during a rollout. But the template must be *proven*, which means that a
-    // member serves with it. Otherwise the empty member might never get its data.
+    // A member is *tied* if its volume is on a node that takes no new pod. The rollout cannot restart it, so it may move during a
+    // rollout. But the template must be proven. Otherwise the empty member might never get its data.
     let precedes_rollout = context.observed.volume_limits.tied.contains(&member.id) && context.view.proven();
     if context.rollout.phase != Phase::Complete && !precedes_rollout {
         return Some("the rollout comes first".to_owned());

@@ -1,11 +1,11 @@
 //! Repairs a member whose files are faulty.
 //!
-//! A member that cannot use its data waits, and a *resync* replaces that data with the leader's. A member that works has the
-//! right state in memory, because it changes its memory only after a write to disk has succeeded, but its next start would read
-//! the faulty files. In a new epoch every voter writes both epoch files, `acceptedEpoch` and `currentEpoch`, durably before it
-//! takes part. So a change of leader repairs the epoch files of a voter. A resync repairs them if that does not help, and it
-//! repairs faulty logs and snapshots. Each resync goes through `resync::automatic`, which only reports the need if
-//! `spec.resync.policy` is `Manual`, and waits until a resync is safe.
+//! A member that cannot use its data waits, and a resync replaces that data with the leader's. A member that works has the right
+//! state in memory, because it changes its memory only after a write to disk has succeeded, but its next start would read the
+//! faulty files. In a new epoch every voter writes both epoch files, `acceptedEpoch` and `currentEpoch`, durably before it takes
+//! part. So a change of leader repairs the epoch files of a voter. A resync repairs them if that does not help, and it repairs
+//! faulty logs and snapshots. Each resync goes through `resync::automatic`, which only reports the need if `spec.resync.policy`
+//! is `Manual`, and waits until a resync is safe.
 //!
 //! A working member that finds a corrupt log or snapshot first writes new snapshots by itself. The resync is for a fault that lasts.
 
@@ -29,8 +29,8 @@ pub(crate) fn decide(context: &ReconcileContext<'_>) -> ReconcileOutcome {
     let mut members: Vec<&MemberView<'_>> =
         context.view.members.iter().filter(|member| !member.is_fenced_or_resyncing()).collect();
 
-    // A member whose vote an election needs comes first. An *orphan* has an old pod template that no member is known to join
-    // with. It needs a restart before its resync, and that restart waits for the other repairs. So it comes last.
+    // A member whose vote an election needs comes first. An orphan needs a restart before its resync, and that restart waits for
+    // the other repairs. So it comes last.
     members.sort_by_key(|member| {
         let vote_is_needed = resync::keeps_its_vote(context, member);
         let needs_other_template = member.unusable() && context.view.is_orphan(member);
@@ -69,8 +69,8 @@ fn repair_epoch_files(context: &ReconcileContext<'_>, member: &MemberView<'_>) -
         return resync::automatic(context, id);
     }
 
-    // A handover needs all members to have *joined*: to be synced and caught up, and that for some time. Members with the same
-    // fault are excused, because they cannot join before the handover either.
+    // A handover needs all members to have settled. Members with the same fault are excused, because they cannot join before the
+    // handover either.
     let has_same_fault = |other| context.view.member(other).is_some_and(|it| new_epoch_repairs(it, leader));
     let must_have_settled = true;
     if let Err(closed) = gate::all_joined(context, has_same_fault, must_have_settled) {
@@ -107,7 +107,7 @@ fn faulty_successor(context: &ReconcileContext<'_>, leader: &ServerStatus) -> Op
         member.id != leader.my_id
             && new_epoch_repairs(member, leader)
             && !member.is_short_of_disk()
-            && !context.found.divergent.contains(&member.id)
+            && !context.consistency.divergent.contains(&member.id)
     })?;
     Some(successor.id)
 }

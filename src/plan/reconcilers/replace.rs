@@ -6,11 +6,8 @@
 //! volume is on a node that does not answer, the old pod may still run. Then the operator acts only because a user has given that
 //! volume up.
 //!
-//! A user's *request*, an annotation, is about the failure that the user saw. So it expires, and a refusal is final: neither may
+//! A user's request, an annotation, is about the failure that the user saw. So it expires, and a refusal is final: neither may
 //! delete the volume at a later failure.
-//!
-//! A member *lacks its volume* if no node that answers can use or mount it. A *recovery* goes on with the data of one member
-//! after a majority has lost its own (`recovery.rs`).
 
 use zk_crd::{REPLACE, RequestKind, RequestState};
 use zk_member_api::MemberData;

@@ -5,8 +5,7 @@
 //! annotations again. For that, the status has a row for each present request, and the last value of each annotation that the
 //! operator has acted on.
 //!
-//! `fence` keeps members from taking part, `resync` replaces a member's data with the leader's, and `recover` goes on with the
-//! data of one member after a majority has lost its own. A request is *void* if the operator must not act on it.
+//! A request is *void* if the operator must not act on it.
 
 use std::collections::BTreeSet;
 

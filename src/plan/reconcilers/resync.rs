@@ -7,7 +7,7 @@
 //! 1. If the member leads, it hands over.
 //! 2. If its data is usable, and more than a quorum remains without it, it gives up its vote and becomes an observer. Scaling
 //!    gives the vote back later.
-//! 3. The operator *fences* it: the server keeps running, but takes no part.
+//! 3. The operator fences it.
 //! 4. The server *quarantines* its data, which is to move it into a directory of its own. That also ends the fence. Then it
 //!    copies the leader's data.
 //!
@@ -22,13 +22,6 @@
 //!
 //! # Terms
 //!
-//! - A member is *divergent* if its digest at some zxid differs from that of a majority of the voters. A difference is
-//!   *unconfirmed* while digests are missing, and *undecided* if no majority agrees.
-//! - A member's data is *unusable* if the member itself has found it damaged or wrong. It then takes no part.
-//! - A member has *joined* if it is synced with the leader and has caught up.
-//! - A *template* is a version of the pod spec. An *orphan* has not joined, and has an old one that no member is known to join
-//!   with.
-//! - A *gate* is a check in `gate.rs` that the ensemble can afford a step.
 //! - A *position* is an epoch and a zxid. `promised` in a member's status is the last position that it acknowledged before it
 //!   lost the use of its data. A zxid such as 1/5 is transaction 5 of epoch 1.
 
@@ -76,14 +69,14 @@ pub(crate) fn decide(context: &ReconcileContext<'_>) -> ReconcileOutcome {
 
 /// Begins the resync of a member whose data has differed from the majority's for some time.
 fn resync_divergent(context: &ReconcileContext<'_>) -> ReconcileOutcome {
-    if let Some(zxid) = context.found.undecided {
+    if let Some(zxid) = context.consistency.undecided {
         return ReconcileOutcome::Blocked(format!(
             "members differ at {zxid} and no majority agrees, so the operator resyncs no member by itself"
         ));
     }
 
     // The leader comes first, because the others would copy its data.
-    let divergent = context.found.divergent.iter().copied();
+    let divergent = context.consistency.divergent.iter().copied();
     // A fault is confirmed when it has lasted for `spec.rollout.settleSeconds`, in at least two reconciles.
     let next = divergent.filter(|id| context.confirmed(*id, MemberFault::Divergent)).min_by_key(|id| {
         let leads = context.view.member(*id).is_some_and(MemberView::leads);
@@ -104,10 +97,10 @@ pub(crate) fn automatic(context: &ReconcileContext<'_>, id: MemberId) -> Reconci
             context.command("resync", id)
         ));
     }
-    if context.found.undecided.is_some() {
+    if context.consistency.undecided.is_some() {
         return context.closed(id, WHAT, &GateClosed::Undecided);
     }
-    if context.found.unconfirmed.is_some() {
+    if context.consistency.unconfirmed.is_some() {
         return context.closed(id, WHAT, &GateClosed::Unconfirmed);
     }
 
@@ -277,7 +270,7 @@ fn copy_after_fence(context: &ReconcileContext<'_>, member: &MemberView<'_>) -> 
     };
 
     // A user's request can stand in for the majority, unless the member's data is unusable.
-    if closed == GateClosed::Unconfirmed && context.found.undecided.is_some() && !member.unusable() {
+    if closed == GateClosed::Unconfirmed && context.consistency.undecided.is_some() && !member.unusable() {
         let command = context.command("resync", id);
         return context.wait(
             id,
@@ -476,7 +469,7 @@ fn has_ended(context: &ReconcileContext<'_>, request: &TimedRequest) -> bool {
 
 /// Whether the member is about to replace its data. It should not get a vote before that.
 pub(crate) fn suspect(context: &ReconcileContext<'_>, member: &MemberView<'_>) -> bool {
-    let is_divergent = context.found.divergent.contains(&member.id);
+    let is_divergent = context.consistency.divergent.contains(&member.id);
     let lacks_good_data = member.in_resync()
         || member.data == MemberData::Blank
         || member.server_status().is_some_and(has_faulty_files);
@@ -506,7 +499,7 @@ pub(crate) fn permissions(context: &ReconcileContext<'_>) -> Vec<Step> {
     // As in `automatic`, no data may be replaced unasked while no majority agrees on whose is right.
     let alone = context.ensemble.spec.resync.policy == ResyncPolicy::Automatic
         && !context.ensemble.reconciliation_paused()
-        && context.found.undecided.is_none();
+        && context.consistency.undecided.is_none();
 
     let mut steps = Vec::new();
     for member in context.view.all() {

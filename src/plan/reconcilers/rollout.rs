@@ -1,7 +1,6 @@
 //! The rolling restart: which member restarts next, and whether it may stop now.
 //!
-//! A *revision* identifies a template, and the *target* is the revision that all members should run. A member with another one is
-//! *outdated*. The planner remembers no plan, so a change of leader in the middle of a rollout only changes which member is last.
+//! The planner remembers no plan, so a change of leader in the middle of a rollout only changes which member is last.
 //!
 //! # Steps
 //!
@@ -23,49 +22,35 @@
 //!
 //! No step is taken under the pause annotation, or while `spec.hibernate` stops all members. The first start of an ensemble
 //! has steps of its own. Steps 2 and 3 also wait while `spec.rollout.paused` is set, while a Secret that members need is
-//! unusable, and while the rollout is *stalled* because the target does not work ([`RolloutPlanner::stall`]). Finally, [`decide`]
-//! drops any restart that would delete data that no quorum of the others has. It also reports a long wait with the same phase,
-//! `Stalled`, but that is only a report, and holds back no step.
+//! unusable, and while the target does not work ([`TargetFault`]). Finally, [`decide`] drops any restart that would delete data
+//! that no quorum of the others has, and reports a wait that is overdue.
 //!
 //! If the target makes members refuse an old kind of session password, step 3 first waits for the longest session timeout. By
 //! then each client has connected again and got a new password, or its session has expired (`sessions::wait`).
 //!
-//! The *gate* ([`gate::may_restart_in_place`]) says whether a member that runs may stop. In short, it needs one leader, no other
-//! member that stops, is fenced or resyncs, no known difference in the data, and a quorum of the other voters that has *settled*:
-//! stayed joined for `spec.rollout.settleSeconds`. Each member that already runs the target must have settled and serve, unless
-//! it is `Lost`. A voter that the leader counts also waits while another joined voter has a full or nearly full disk, unless
-//! it is short of disk space itself and the restart grows its volume.
+//! The gate ([`gate::may_restart_in_place`]) says whether a member that runs may stop. In short, it needs one leader, no other
+//! member that stops, is fenced or resyncs, no known difference in the data, and a settled quorum of the other voters. Each
+//! member that already runs the target must have settled and serve, unless it is `Lost`. A voter that the leader counts also
+//! waits while another joined voter has a full or nearly full disk, unless it is short of disk space itself and the restart grows
+//! its volume.
 //!
 //! The quorum is a majority of all voters, including the one that would stop. A single voter is exempt: it restarts, and the
 //! ensemble is unavailable meanwhile. With two voters the quorum is two, so the gate opens for neither of them.
 //!
 //! # A new template goes to one member first
 //!
-//! The target is *proven* while a member serves with it, and after a rollout to it was complete. An unproven target goes to one
-//! member only: step 1 uses an earlier revision, step 2 picks one member, and in step 3 the gate waits for that member. There are
-//! two exceptions. Missing members all get the target if no earlier revision is usable ([`RolloutPlanner::fallback`]). And in an
-//! outage no member can serve, so further members get the target as soon as those that have it answer.
+//! A target that is not [proven](EnsembleView::proven) goes to one member only: step 1 uses an earlier revision, step 2 picks one
+//! member, and in step 3 the gate waits for that member. There are two exceptions. Missing members all get the target if no
+//! earlier revision is usable ([`RolloutPlanner::fallback`]). And in an outage no member can serve, so further members get the
+//! target as soon as those that have it answer.
 //!
 //! Steps 2 and 3 give a member the target with [`Step::Restart`]. Step 1 does not undo that, because a restarted member never
 //! counts as missing: it is `Terminating` until its next pod exists, and the StatefulSet holds the target for that long
 //! (`held_template.rs`).
-//!
-//! An *orphan* is a member that an earlier template broke: it is outdated, it has not joined, the leader does not count it, and
-//! no member is known to have joined with its revision. It is down anyway, so it tries the next template before any member that
-//! works.
+//! An [orphan](EnsembleView::is_orphan) is down anyway, so it tries the next template before any member that works.
 //!
 //! # Terms
 //!
-//! - The *platform* runs the members and restarts their processes: Kubernetes, or the operator's runner of local processes.
-//! - [`MemberHealth`] is ordered, from the worst to the best: `Missing` (no pod), `Lost` (its node is gone, or no node can use
-//!   its volume), `Dead` (its process does not run), `Terminating` (asked to stop), `Silent` (runs without an answer),
-//!   `NotJoined` and `Joined`. So `>= Silent` means that it runs.
-//! - "Lost" has a wider meaning in `SubReconciler::LostMembers` and [`revision_for_lost`]: `Missing` or `Dead`. That
-//!   sub-reconciler only gives steps 1 and 2 their priority among the operator's other work.
-//! - A member *answers* if it replies to the operator's request for its status. The leader *counts* it if the leader lists it as
-//!   synced. It has *joined* if both say that it is synced, and it has caught up. It *serves* if it has joined and the platform
-//!   sends it clients.
-//! - A *fenced* member was told to take no part in the ensemble. In a *resync*, a member replaces its data with the leader's.
 //! - No leader *for long* means that for 60 s no member has led or followed, as far as the operator can tell.
 //! - In step 3, an *outage* is no leader for long. Step 2 also counts it as one if no member leads and the dead members keep
 //!   running out of memory, because their short elections would restart those 60 s.
@@ -141,8 +126,8 @@ impl RestartOrder {
 
 /// Members that their present template may have broken restart before all others, in this order.
 ///
-/// A resync is *stuck* if it has lasted for `spec.rollout.progressDeadlineSeconds`, and its member is not fenced. The template
-/// may keep that member from the leader, and its resync closes the gate for the others, except orphans and stuck members.
+/// The template may keep a stuck member from the leader, and its resync closes the gate for the others, except orphans and stuck
+/// members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Urgency {
     StuckOrphan,
@@ -191,12 +176,11 @@ pub(crate) fn decide(
     let planner = RolloutPlanner { ensemble, view, observed, now };
     let rollout = planner.next_step();
     let rollout = planner.without_data_loss(rollout);
-    planner.stall_if_overdue(rollout)
+    planner.report_if_overdue(rollout)
 }
 
-/// The revision from which a `Missing` or new member is created. Here and in `SubReconciler::LostMembers`, "lost" means that the
-/// pod or process is gone and can be created again. It does not mean `MemberHealth::Lost`.
-pub(crate) fn revision_for_lost<'a>(
+/// The revision from which a missing or new member is created.
+pub(crate) fn revision_for_missing<'a>(
     ensemble: &'a Ensemble,
     view: &'a EnsembleView<'a>,
     observed: &'a Observed,
@@ -214,16 +198,16 @@ struct Fallback<'a> {
     phase: Phase,
 }
 
-/// Why the rollout cannot go on with the target revision.
-struct Stall {
+/// Why no further member may get the target revision. The phase is then `Stalled`.
+struct TargetFault {
     member: MemberId,
     message: String,
     blocked_by: Option<Reason>,
 }
 
-impl From<Stall> for Rollout {
-    fn from(stall: Stall) -> Self {
-        Self { blocked_by: stall.blocked_by, ..Self::idle(Phase::Stalled, Some(stall.member), stall.message) }
+impl From<TargetFault> for Rollout {
+    fn from(fault: TargetFault) -> Self {
+        Self { blocked_by: fault.blocked_by, ..Self::idle(Phase::Stalled, Some(fault.member), fault.message) }
     }
 }
 
@@ -255,10 +239,10 @@ impl<'a> RolloutPlanner<'a> {
             return self.bootstrap();
         }
 
-        // Missing members come back even under `spec.rollout.paused` and in a stall, which only hold back the new template. The
-        // pause annotation above is stronger: it stops the whole operator.
+        // Missing members come back even under `spec.rollout.paused` and with a faulty target, which only hold back the new
+        // template. The pause annotation above is stronger: it stops the whole operator.
         if let Some(rollout) = self.start_missing() {
-            return rollout.owned_by(SubReconciler::LostMembers);
+            return rollout.owned_by(SubReconciler::DownMembers);
         }
         if !self.has_outdated_members() {
             return self.finish();
@@ -271,12 +255,12 @@ impl<'a> RolloutPlanner<'a> {
         if let Some((reason, why)) = self.secrets_obstacle() {
             return Rollout { blocked_by: Some(reason), ..Rollout::waiting(None, why) };
         }
-        if let Some(stall) = self.stall() {
-            return stall.into();
+        if let Some(fault) = self.target_fault() {
+            return fault.into();
         }
 
         if let Some(rollout) = self.replace_dead() {
-            return rollout.owned_by(SubReconciler::LostMembers);
+            return rollout.owned_by(SubReconciler::DownMembers);
         }
         if let Some(rollout) = sessions::wait(self.ensemble, self.view, self.observed, self.now) {
             return rollout;
@@ -318,7 +302,7 @@ impl<'a> RolloutPlanner<'a> {
         let revision = fallback.map_or(&self.view.target, |fallback| fallback.revision);
         if let Some(refusal) = self.observed.refusals.get(revision) {
             let message = refusal.describe(&self.view.names);
-            return Some(Stall { member: first, message, blocked_by: Some(Reason::PodRefused) }.into());
+            return Some(TargetFault { member: first, message, blocked_by: Some(Reason::PodRefused) }.into());
         }
 
         let phase = fallback.map(|fallback| fallback.phase);
@@ -341,7 +325,7 @@ impl<'a> RolloutPlanner<'a> {
     /// But missing members have to come back. So the result is None, and they all get the target, also if no earlier revision is
     /// usable or the platform refuses to create a member from it.
     fn fallback(&self) -> Option<Fallback<'a>> {
-        let phase = if self.stall().is_some() {
+        let phase = if self.target_fault().is_some() {
             Phase::Stalled
         } else if self.ensemble.spec.rollout.paused {
             Phase::Paused
@@ -511,7 +495,6 @@ impl<'a> RolloutPlanner<'a> {
             return Rollout::waiting(Some(stopping.id), STOPPING);
         }
         if let Some(lost) = self.first_with(MemberHealth::Lost) {
-            // `lost()` describes what has become of the member's node or volume.
             let message = lost.lost(self.ensemble).unwrap_or_else(|| STOPPING.to_owned());
             return Rollout::waiting(Some(lost.id), message);
         }
@@ -587,8 +570,8 @@ impl<'a> RolloutPlanner<'a> {
 
     /// The state of the rollout when no member is outdated. It is complete once all members have served at the same time.
     fn finish(&self) -> Rollout {
-        if let Some(stall) = self.failing_member() {
-            return stall.into();
+        if let Some(fault) = self.failing_member() {
+            return fault.into();
         }
 
         let target = &self.view.target;
@@ -611,25 +594,25 @@ impl<'a> RolloutPlanner<'a> {
 
     /// Why no further member may get the target revision: the data does not fit into its memory limit, a member fails with it,
     /// or the platform refuses it.
-    fn stall(&self) -> Option<Stall> {
+    fn target_fault(&self) -> Option<TargetFault> {
         if let Some(too_small) = &self.view.too_small {
-            return Some(Stall {
+            return Some(TargetFault {
                 member: too_small.member,
                 message: too_small.message.clone(),
                 blocked_by: None,
             });
         }
-        if let Some(stall) = self.failing_member() {
-            return Some(stall);
+        if let Some(fault) = self.failing_member() {
+            return Some(fault);
         }
 
         let refusal = self.observed.refusals.get(&self.view.target)?;
         let message = refusal.describe(&self.view.names);
-        Some(Stall { member: refusal.member, message, blocked_by: Some(Reason::PodRefused) })
+        Some(TargetFault { member: refusal.member, message, blocked_by: Some(Reason::PodRefused) })
     }
 
     /// The first member that fails at the target revision. After a completed rollout, the template is no longer suspected.
-    fn failing_member(&self) -> Option<Stall> {
+    fn failing_member(&self) -> Option<TargetFault> {
         const REMEDY: &str = "if the template is the cause, correct or undo the last change of the spec";
 
         if !self.has_outdated_members() && self.was_completed() {
@@ -639,7 +622,7 @@ impl<'a> RolloutPlanner<'a> {
         self.members().filter(|member| self.may_fail_from_template(member)).find_map(|member| {
             let what = self.failure_of(member)?;
             let message = format!("{member} fails at revision {}: {what}; {REMEDY}", self.view.target);
-            Some(Stall { member: member.id, message, blocked_by: None })
+            Some(TargetFault { member: member.id, message, blocked_by: None })
         })
     }
 
@@ -713,8 +696,8 @@ impl<'a> RolloutPlanner<'a> {
 
     /// Reports a rollout as stalled if members are outdated, and for longer than the deadline it has only been `Waiting` or
     /// repeated a restart. A pause and the wait for a user's approval do not count. Only the phase and the message change, so
-    /// unlike after [`Self::stall`], the rollout takes its next step as soon as it can.
-    fn stall_if_overdue(&self, rollout: Rollout) -> Rollout {
+    /// unlike after [`Self::target_fault`], the rollout takes its next step as soon as it can.
+    fn report_if_overdue(&self, rollout: Rollout) -> Rollout {
         let before = &self.ensemble.memory.rollout;
         let Some(progressed_at) = before.progressed_at else { return rollout };
         if before.revision != self.view.target || !self.has_outdated_members() {
@@ -723,8 +706,7 @@ impl<'a> RolloutPlanner<'a> {
 
         let deadline = self.deadline_seconds();
         let is_overdue = self.now.duration_since(progressed_at).as_secs() > deadline;
-        // `retries` is true for a restart that follows a status in the phase `Progressing` or `Stalled`. The platform may refuse
-        // a restart again and again, so the step alone is no progress.
+        // The platform may refuse a restart again and again, so the step alone is no progress.
         let is_waiting = rollout.phase == Phase::Waiting || rollout.retries(before);
         if !is_overdue || !is_waiting {
             return rollout;

@@ -9,12 +9,6 @@
 //!
 //! Only one new member starts at a time, because each copies all data. The next one starts when that member has joined. The
 //! exception is the member after a second voter: it starts as soon as that one answers.
-//!
-//! A member has *joined* if it is synced with the leader and has caught up, and it has *settled* if that has lasted for
-//! `spec.rollout.settleSeconds`. A *non-member* is a server that exists and is not in the configuration: a *newcomer*, or one
-//! that was removed. In a *resync*, a server replaces its data with the leader's. A *gate* is a check in `gate.rs` that the
-//! ensemble can afford a step. A server is *outdated* if it runs another revision of the template than it should.
-//! The *rollout* restarts the outdated members. A member is *fenced* if the operator has told it to take part in nothing.
 
 use std::collections::BTreeSet;
 
@@ -25,7 +19,7 @@ use super::gate::{self, GateClosed};
 use super::handover::hand_to;
 use super::outcome::ReconcileOutcome;
 use super::reconfigure::{reconfigure, set_role};
-use super::rollout::revision_for_lost;
+use super::rollout::revision_for_missing;
 use super::{deleted_pvcs, resync};
 use crate::membership::{MemberId, Membership};
 use crate::observation::observed::Process;
@@ -249,7 +243,7 @@ impl Scaling<'_> {
 
         // A new member gets the same revision as one whose pod is gone: an earlier one while the rollout is paused or stalled, or
         // its template is unproven. `refusals` has the revisions from which the platform creates no pod at present.
-        let revision = revision_for_lost(context.ensemble, context.view, context.observed, context.now);
+        let revision = revision_for_missing(context.ensemble, context.view, context.observed, context.now);
         if let Some(refusal) = context.observed.refusals.get(revision) {
             return context.closed(id, TO_JOIN, &GateClosed::Refused(refusal.clone()));
         }
@@ -321,7 +315,7 @@ impl Scaling<'_> {
         // All members that stay must have joined, so that the last copy of the data cannot leave.
         let verdict = gate::all_joined(context, |other| leaving.contains(&other), has_odd_voters(context))
             .and_then(|()| gate::quorum_remains(context, id, rest.quorum()))
-            .and_then(|()| gate::consistent(context.found));
+            .and_then(|()| gate::consistent(context.consistency));
         if let Err(closed) = verdict {
             return context.closed(id, WHAT, &closed);
         }
@@ -355,7 +349,7 @@ impl Scaling<'_> {
         must_have_settled: bool,
     ) -> Result<(), GateClosed> {
         gate::all_joined(self.context, excused, must_have_settled)?;
-        gate::consistent(self.context.found)
+        gate::consistent(self.context.consistency)
     }
 
     fn awaits_catch_up(&self, id: MemberId) -> ReconcileOutcome {
@@ -443,7 +437,7 @@ pub(crate) fn non_members(context: &ReconcileContext<'_>, steps: &[Step]) -> BTr
 /// only about the members that should exist. If the refused member were not among them, its refusal would expire and come back
 /// every few seconds.
 fn refused_newcomer(context: &ReconcileContext<'_>, wanted: &Membership) -> Option<MemberId> {
-    let revision = revision_for_lost(context.ensemble, context.view, context.observed, context.now);
+    let revision = revision_for_missing(context.ensemble, context.view, context.observed, context.now);
     let refused = context.observed.refusals.get(revision)?.member;
     wanted.ids().find(|id| context.view.all().all(|member| member.id != *id)).filter(|next| *next == refused)
 }

@@ -5,8 +5,7 @@
 //!
 //! A client gets a new password when it connects. A client that is between two connections still has the old one. So the first
 //! running member restarts into the last level only after all joined members have been in sync for the longest session timeout.
-//! By then such a session has been resumed or has expired. A member is *joined* if it is synced with the leader and has caught
-//! up.
+//! By then such a session has been resumed or has expired.
 
 use k8s_openapi::jiff::Timestamp;
 use zk_crd::ZkEnsemble;

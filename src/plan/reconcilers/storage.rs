@@ -1,15 +1,10 @@
 //! Keeps disks from filling up: members purge old files, volumes grow, and a leader with a full disk hands over.
 //!
-//! A *gate* is a check in `gate.rs` that the ensemble can afford a step. Volumes grow without one, because a full disk may be the
-//! reason why a member is down.
+//! Volumes grow without a gate, because a full disk may be the reason why a member is down.
 //!
 //! A member's *reading* is what it reports about the size and use of its disk. It is *short of disk* if that disk is full or
-//! nearly so. A volume *grows* while it has fewer bytes than its PVC requests. The *platform* is Kubernetes here, because local
+//! nearly so. A volume *grows* while it has fewer bytes than its PVC requests. The platform is Kubernetes here, because local
 //! processes have no volumes.
-//!
-//! A *reconcile* is one pass of the operator. The ensemble has *begun* once it has a configuration (`observed.membership`). A
-//! *rollout* restarts the members that are *outdated*, which means that they lack the present template. A member is *fenced or
-//! resyncing* if it was told to take no part, or replaces its data with the leader's.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -298,8 +293,8 @@ fn rollout_allows(context: &ReconcileContext<'_>, member: &MemberView<'_>) -> bo
     }
 
     // An unfinished rollout orders the restarts itself, unless only a nearly full disk holds it up (`waits_for_disk`). The
-    // restart would give an outdated member the new template. An *orphan*, a member that an earlier template broke, tries that
-    // first, so that a second bad template breaks no further member.
+    // restart would give an outdated member the new template. An orphan tries that first, so that a second bad template breaks no
+    // further member.
     let would_precede_orphan = member.outdated && context.view.has_orphans();
     context.rollout.waits_for_disk && member.is_short_of_disk() && !would_precede_orphan
 }

@@ -9,8 +9,8 @@
 //! fails. If the ensemble then loses its leader, the operator gives the bound to A, which then votes for any candidate of the
 //! election whose log reaches the bound.
 //!
-//! A bound holds for one process. A process that has no data and has begun no *resync*, in which it would discard its data for
-//! the leader's, has never had any, so it has acknowledged nothing itself. An earlier process in the same pod may have.
+//! A bound holds for one process. A process that has no data and has begun no resync has never had any, so it has acknowledged
+//! nothing itself. An earlier process in the same pod may have.
 
 use zk_crd::VoteBound;
 use zk_member_api::{LogPosition, MemberData};

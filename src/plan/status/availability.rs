@@ -3,10 +3,9 @@
 //! A member that does not answer the operator may still serve clients. Where the answer depends on such members, `Available` is
 //! unknown.
 //!
-//! A member is *unreachable* if it does not answer the operator although Kubernetes reports its server as ready. The leader
-//! *counts* the members that it lists as synced. A member's `absences` are the last periods in which it had no leader.
-//! A member is `unready` if Kubernetes sends it no clients, for example because a sidecar is not ready. The first argument of
-//! `Verdict::new` is the value of the condition.
+//! A member is *unreachable* if it does not answer the operator although Kubernetes reports its server as ready. A member's
+//! `absences` are the last periods in which it had no leader. A member is `unready` if Kubernetes sends it no clients, for
+//! example because a sidecar is not ready. The first argument of `Verdict::new` is the value of the condition.
 
 use zk_crd::Reason;
 

@@ -1,9 +1,8 @@
 //! Turns the report of the backup agent into `status.backup` and the condition `BackupHealthy`.
 //!
-//! The *agent* is a pod that keeps copying the ensemble's transactions to the *store*, such as an S3 bucket. Each round of that
-//! is a *copy*. The *range* is the span of time to which the ensemble can be restored, from the first to the last recoverability
-//! point. A *gap* says why the range begins later than the retention policy asks for. A report is `settled` once the agent knows
-//! the range.
+//! The agent keeps copying the ensemble's transactions to the *store*, such as an S3 bucket. Each round of that is a *copy*. The
+//! *range* is the span of time to which the ensemble can be restored, from the first to the last recoverability point. A *gap*
+//! says why the range begins later than the retention policy asks for. A report is `settled` once the agent knows the range.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;

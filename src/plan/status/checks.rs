@@ -4,11 +4,8 @@
 //! so each check chooses among its own faults. If two faults did map to one condition, it would show only the first in the list
 //! that `run` returns.
 //!
-//! `found`, a field of the context, is the result of comparing the digests that the members report: whose data differs from the
-//! majority's, who suspects its own data, and where no majority agrees.
-//!
-//! Each reason is documented at [`Reason`]. In a *resync*, a member replaces its data with the leader's. `decision.waits(..)` is
-//! the text with which a repair waits in this reconcile, if it does.
+//! Each reason is documented at [`Reason`]. `decision.waits(..)` is the text with which a repair waits in this reconcile, if it
+//! does.
 
 use zk_crd::{Phase, Reason, ResyncPolicy};
 
@@ -53,15 +50,15 @@ pub(super) fn run(
 
 /// Whether members have different data.
 fn consistency(context: &ReconcileContext<'_>, decision: &Decision) -> Option<Fault> {
-    let ReconcileContext { view, found, .. } = *context;
-    if let Some(message) = found.describe(&view.names) {
+    let ReconcileContext { view, consistency, .. } = *context;
+    if let Some(message) = consistency.describe(&view.names) {
         let mut wait = decision.waits(SubReconciler::Divergence);
         // A member to which the other members have shown that its data is wrong reports that data as unusable. So
         // `SubReconciler::Files` starts its resync.
-        if wait.is_none() && !found.wrong().is_empty() {
+        if wait.is_none() && !consistency.wrong().is_empty() {
             wait = decision.waits(SubReconciler::Files);
         }
-        return Some(Fault::new(worst_inconsistency(found), message).with_wait(wait));
+        return Some(Fault::new(worst_inconsistency(consistency), message).with_wait(wait));
     }
 
     // A member whose resync is under way counts as different until it has the leader's data.
@@ -71,12 +68,12 @@ fn consistency(context: &ReconcileContext<'_>, decision: &Decision) -> Option<Fa
 
 /// From the worst: members differ and no majority agrees; a member differs from the majority; a member suspects its own data; a
 /// difference was seen, and it is open who is right.
-fn worst_inconsistency(found: &Consistency) -> Reason {
-    if found.undecided.is_some() {
+fn worst_inconsistency(consistency: &Consistency) -> Reason {
+    if consistency.undecided.is_some() {
         Reason::NoMajority
-    } else if !found.wrong().is_empty() {
+    } else if !consistency.wrong().is_empty() {
         Reason::MembersDivergent
-    } else if !found.in_doubt.is_empty() {
+    } else if !consistency.in_doubt.is_empty() {
         Reason::DataInDoubt
     } else {
         Reason::MismatchSeen

@@ -10,8 +10,6 @@
 //! # Terms
 //!
 //! - Each condition and each reason is documented at [`ConditionType`] and [`Reason`].
-//! - A member has *joined* if it is synced with the leader and has caught up. A *fenced* member was told to take no part. In a
-//!   *resync*, a member replaces its data with the leader's.
 //! - A [`Fault`] is a reason with a message. It may also say what its remedy waits for, such as a quorum for a resync.
 
 use zk_crd::{ConditionType, PAUSE, Phase, Reason};
@@ -72,7 +70,8 @@ pub(super) fn verdicts(
     verdicts
 }
 
-/// `Stalled` sums up the other conditions, with the adapter's findings in them. It is true if only a person can let the work go on.
+/// `Stalled` sums up the other conditions, with the adapter's findings in them. It is true if only a person can let the work go
+/// on.
 pub(super) fn stalled(verdicts: &Verdicts) -> Verdict {
     let causes = [
         (ConditionType::Progressing, Reason::NameTaken),

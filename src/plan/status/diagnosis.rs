@@ -31,7 +31,7 @@ pub(super) struct Diagnosis {
 impl Diagnosis {
     /// Runs the checks. `decision` is what the planner does next, and says what the repairs of faulty members wait for. `lost` is
     /// set if the ensemble has lost acknowledged writes, and no user has confirmed that yet. It is reported even during a
-    /// *hibernation*, in which the user has asked for all members to stop.
+    /// hibernation.
     pub(super) fn new(
         context: &ReconcileContext<'_>,
         decision: &Decision,

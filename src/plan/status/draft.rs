@@ -151,7 +151,8 @@ impl StatusDraft {
         }
     }
 
-    /// Adds `why` to what the status says about the rollout: to the condition `Progressing`, and to the problem if it has stalled.
+    /// Adds `why` to what the status says about the rollout: to the condition `Progressing`, and to the problem if it has
+    /// stalled.
     fn explain_progress(&mut self, why: &str) {
         if let Some(progressing) = self.verdicts.get_mut(ConditionType::Progressing) {
             progressing.message = format!("{}; {why}", progressing.message);

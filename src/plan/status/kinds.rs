@@ -9,9 +9,6 @@
 //! Urgency and grace period are independent. Urgency sets the problem's field `urgent`, which decides its severity in the log, in
 //! `kubectl zk status` and on the status page. The grace period decides when its event becomes a warning, except in a new
 //! ensemble: see `blocks_start`.
-//!
-//! The *planner* is this crate, which computes a status without any I/O. An *adapter* calls it, adds what only it knows, such as
-//! the state of the backups, and publishes the status.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;

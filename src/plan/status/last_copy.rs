@@ -1,7 +1,7 @@
 //! The condition `BackupHealthy` of an ensemble that begins to hibernate, which means that all its members stop.
 //!
-//! The backup *agent* first makes a *last copy*: it brings the newest transactions to the *store* of the backups. The condition
-//! is unknown while the operator waits for that, absent once the store has the writes, and false if that is not proven in time or
+//! The backup agent first makes a *last copy*: it brings the newest transactions to the store of the backups. The condition is
+//! unknown while the operator waits for that, absent once the store has the writes, and false if that is not proven in time or
 //! the agent does not run.
 
 use k8s_openapi::jiff::Timestamp;

@@ -1,9 +1,9 @@
 //! Notices when a quorum lacks a transaction that the ensemble had committed, as after a restore of all volumes from older
 //! copies. No member can know of that loss, so the status remembers the last commit.
 //!
-//! In a *recovery*, a user lets the ensemble go on without a majority that seems lost, and those members get new pods and
-//! volumes. Their old pods (`status.lost_pods`) may have been a quorum that went on behind a partition. When they are reachable
-//! again, the operator *fences* them, so that they take no part, and learns their last commit.
+//! In a recovery, a user lets the ensemble go on without a majority that seems lost, and those members get new pods and volumes.
+//! Their old pods (`status.lost_pods`) may have been a quorum that went on behind a partition. When they are reachable again, the
+//! operator fences them, and learns their last commit.
 //!
 //! After such a loss, an epoch's number can be used twice. So a commit is identified by its zxid and by `began_ms`, the time at
 //! which its epoch began. A member's *epoch table* has the last transaction of each epoch in its log, and so tells whether its

@@ -1,10 +1,7 @@
 //! Finds the problems of one member. A member has at most one problem about its state, such as "does not run" or "has wrong
 //! data". Beside that, it can have retained data that needs a decision, and a failed resync.
 //!
-//! A member has *joined* if it is synced with the leader and has caught up. A *fenced* member was told to take no part. In a
-//! *resync*, a member replaces its data with the leader's, once the *gate* finds that the ensemble can spare that data. A *kept
-//! history* is a directory in which a member has retained transactions that its leader never had. Each reason is documented at
-//! [`Reason`].
+//! Each reason is documented at [`Reason`].
 
 use zk_crd::{Reason, ResyncPolicy};
 use zk_member_api::MemberData;
@@ -128,8 +125,8 @@ fn bad_state(context: &ReconcileContext<'_>, member: &MemberView<'_>) -> Option<
     Some(BadState::new(Reason::MemberDown, predicate))
 }
 
-/// What is wrong with a member that answers. A cause comes before what follows from it: a member is also fenced for its resync, or
-/// for its wrong data. The row in `status.members` says what the member does, so there the fence comes first.
+/// What is wrong with a member that answers. A cause comes before what follows from it: a member is also fenced for its resync,
+/// or for its wrong data. The row in `status.members` says what the member does, so there the fence comes first.
 fn reported_state(
     context: &ReconcileContext<'_>,
     member: &MemberView<'_>,
@@ -144,7 +141,7 @@ fn reported_state(
     if member.in_resync() {
         return Some(BadState::new(Reason::Resyncing, "replaces its data with the leader's"));
     }
-    if context.found.wrong().contains(&member.id) {
+    if context.consistency.wrong().contains(&member.id) {
         return Some(BadState::new(Reason::MembersDivergent, "has wrong data"));
     }
 
@@ -308,7 +305,7 @@ fn repair_outlook(context: &ReconcileContext<'_>, member: &MemberView<'_>) -> St
 }
 
 /// Who keeps the gate closed for `member`. None if nobody can be named, or if the awaited member has no problem, as while it only
-/// *settles*: it has joined, but not yet for as long as the gate demands.
+/// settles.
 fn awaited_at_gate(
     context: &ReconcileContext<'_>,
     member: &MemberView<'_>,

@@ -1,8 +1,6 @@
 //! The rows of `status.members`: what each member reports, and its state in a few words.
 //!
-//! A member has *joined* if it is synced with the leader and has caught up, and it is *settling* until that has lasted for
-//! `spec.rollout.settleSeconds`. A *fenced* member was told to take no part. In a *resync*, a member replaces its data with the
-//! leader's.
+//! A member that has joined is *settling* until it has settled.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use zk_crd::{MemberState, MemberStatus, Word};
@@ -133,7 +131,7 @@ fn unusual_state(
         None => {}
     }
 
-    let is_divergent = context.found.divergent.contains(&member.id);
+    let is_divergent = context.consistency.divergent.contains(&member.id);
     match member.data {
         MemberData::Unverified => Some(format!("waits for {}", context.pods(member.awaited_voters()))),
         MemberData::Damaged => Some(format!("data cannot be used: {}", member.why_unusable()?)),
@@ -147,7 +145,7 @@ fn unusual_state(
         | MemberData::Intact => {
             if is_divergent {
                 Some(MemberState::Divergent.to_string())
-            } else if context.found.reporters.contains(&member.id) {
+            } else if context.consistency.reporters.contains(&member.id) {
                 Some("saw a digest mismatch".to_owned())
             } else {
                 server.epoch_fault().map(|fault| format!("epoch files: {fault}"))

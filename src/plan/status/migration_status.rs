@@ -1,5 +1,4 @@
-//! The status during a migration, in which the members follow the leader of an *old ensemble* as observers until they take over
-//! from it. No member leads yet, so the usual status would report an outage.
+//! The status during a migration. No member leads yet, so the usual status would report an outage.
 
 use zk_crd::{ConditionType, MigrationStatus, Reason, ZkEnsembleStatus};
 

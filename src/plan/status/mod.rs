@@ -77,7 +77,7 @@ pub(crate) fn draft(
 
 /// The fields that only inform the user.
 fn figures(context: &ReconcileContext<'_>, decision: &Decision, next: &PlannerMemory) -> ZkEnsembleStatus {
-    let ReconcileContext { ensemble, observed, view, found, now, .. } = *context;
+    let ReconcileContext { ensemble, observed, view, consistency, now, .. } = *context;
     let leader = view.leader();
     let servers = view.members.iter().filter_map(MemberView::server_status);
     let unprovisioned_voters = bootstrap::unprovisioned_voters(ensemble, view, observed, now);
@@ -94,7 +94,7 @@ fn figures(context: &ReconcileContext<'_>, decision: &Decision, next: &PlannerMe
         version: versions(view),
         epoch: leader.map(|leader| leader.current_epoch),
         zxid: leader.map(|leader| leader.zxid_committed.to_string()),
-        divergent: i32::try_from(found.wrong().len()).unwrap_or(i32::MAX),
+        divergent: i32::try_from(consistency.wrong().len()).unwrap_or(i32::MAX),
         disk: servers.filter_map(|server| server.disk_used_percent()).max().map(percent),
         memory: view.members.iter().filter_map(memory::used).max().map(percent),
         volumes: storage::sizes(observed),

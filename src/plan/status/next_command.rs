@@ -2,16 +2,7 @@
 //! nothing that the operator does by itself, and no request that is open already. The random walk of `tests/operator/planner`
 //! gives only these commands, and must end healthy.
 //!
-//! # Terms
-//!
-//! - A *request* is an annotation that asks the operator for something. The plugin `kubectl zk` sets it.
-//! - `resync` replaces a member's data with the leader's, and `replace` gives a member a new volume. `fence` keeps a member from
-//!   taking part. `recover` goes on with the data of one member after a majority has lost its own.
-//! - With the resync policy `Automatic`, the operator resyncs a faulty member by itself. With `Manual`, it waits for a request.
-//! - A member is *unusable* if it reports that it cannot use its data. It takes no part until it has a copy of the leader's.
-//! - A member *lacks its volume* if no node that answers can use that volume.
-//! - An *orphan* is a member that an earlier template broke. A *kept history* is a directory in which a member has retained
-//!   transactions that its leader never had.
+//! With the resync policy `Automatic`, the operator resyncs a faulty member by itself. With `Manual`, it waits for a request.
 
 use std::collections::BTreeSet;
 
@@ -75,8 +66,7 @@ impl Advisor<'_> {
         if !self.is_resync_manual() {
             return None;
         }
-        // `keeps_its_vote`: there is no leader, the member is a damaged voter, and another voter has all that it acknowledged (it
-        // is *covered*). During its resync it may vote for that voter, so no write is lost.
+        // During its resync, a damaged voter may vote for a voter that has all that it acknowledged, so no write is lost.
         let covered = self
             .ids(|member| !member.is_fenced_or_resyncing() && resync::keeps_its_vote(self.context, member));
         self.request("To let it vote again, without a loss", RequestKind::Resync, &covered)
@@ -128,10 +118,10 @@ impl Advisor<'_> {
     }
 
     fn resync(&self) -> Option<NextCommand> {
-        let ReconcileContext { ensemble, view, found, .. } = *self.context;
-        // `found` is the comparison of the members' digests. `undecided`: they differ, and no majority shows which are right. So
-        // a person must look at the data before any is replaced.
-        if found.undecided.is_some() {
+        let ReconcileContext { ensemble, view, consistency, .. } = *self.context;
+        // `undecided`: they differ, and no majority shows which are right. So a person must look at the data before any is
+        // replaced.
+        if consistency.undecided.is_some() {
             return self.plugin("To see what differs", "diff", None);
         }
         if !self.is_resync_manual() {
@@ -154,9 +144,9 @@ impl Advisor<'_> {
             let is_due = if any_is_unusable {
                 member.unusable()
             } else {
-                found.divergent.contains(&member.id) || member.server_status().is_some_and(has_faulty_files)
+                consistency.divergent.contains(&member.id)
+                    || member.server_status().is_some_and(has_faulty_files)
             };
-            // `view.all()` also has *non-members*: pods that are not in the configuration, because they are new or were removed.
             let is_member = view.member(member.id).is_some();
             // A member that needs another template first must not take the place of the others.
             let needs_template = member.unusable() && view.is_orphan(member);
@@ -177,7 +167,7 @@ impl Advisor<'_> {
         let fenced_by_user = requests::fence(context.ensemble).unwrap_or_default();
         // `wrong` are the members that are known to have wrong data. `fenced_gate` says whether the operator would carry out the
         // request: the member is no orphan, no other one resyncs, and a majority has the leader's data.
-        let wrong = &context.found.wrong() & &fenced_by_user;
+        let wrong = &context.consistency.wrong() & &fenced_by_user;
         let ids =
             self.ids(|member| wrong.contains(&member.id) && resync::fenced_gate(context, member).is_ok());
         self.request("To give it the leader's data", RequestKind::Resync, &ids)
@@ -219,7 +209,7 @@ impl Advisor<'_> {
 
         // The members usually settle a suspected divergence within seconds, so the advice waits for `MOMENT` seconds. With the
         // request `lead`, a user settles it by choosing the member whose data counts.
-        let suspected = &context.found.in_doubt;
+        let suspected = &context.consistency.in_doubt;
         let has_lasted = context.observed.history.leaderless_seconds(context.now) >= Some(MOMENT);
         let is_requested = suspected.iter().any(|id| self.is_requested(RequestKind::Lead, *id));
         if !suspected.contains(&newest) || !has_lasted || is_requested {
@@ -350,7 +340,6 @@ impl Advisor<'_> {
 
     fn discard_kept_history(&self) -> Option<NextCommand> {
         let ReconcileContext { ensemble, view, .. } = *self.context;
-        // A member has *joined* if it is synced with the leader and has caught up.
         let mut joined = view.members.iter().filter(|member| member.health == MemberHealth::Joined);
         let command = joined.find_map(|member| {
             let history = member.server_status()?.kept_histories().next()?;

@@ -1,8 +1,7 @@
 //! Finds problems of the whole ensemble. One short sentence says what is wrong, and for most a *detail* says why, or what happens
 //! next. `member_problems.rs` does the same for each member.
 //!
-//! Each reason is documented at [`Reason`]. A member has *joined* if it is synced with the leader and has caught up. Its
-//! `absences` are the last periods in which it had no leader.
+//! Each reason is documented at [`Reason`]. A member's `absences` are the last periods in which it had no leader.
 
 use zk_crd::{Phase, Reason};
 use zk_member_api::elections::FailedHandshake;
@@ -70,7 +69,6 @@ fn missing_data(context: &ReconcileContext<'_>) -> String {
 
     let view = context.view;
     let silent = view.ids(|member| member.voter && member.server_status().is_none());
-    // A voter with damaged data is *covered* if another voter that answers has all that it acknowledged.
     let may_lack_writes = view
         .members
         .iter()
@@ -81,9 +79,9 @@ fn missing_data(context: &ReconcileContext<'_>) -> String {
     format!(". Bring back {}, which may have the only intact copy of the last writes", context.pods(silent))
 }
 
-/// The members have different data, and no majority shows which is right. `found.undecided` is the highest such zxid.
+/// The members have different data, and no majority shows which is right.
 fn no_majority(context: &ReconcileContext<'_>) -> Option<Finding> {
-    let message = format!("The members have different data at {}", context.found.undecided?);
+    let message = format!("The members have different data at {}", context.consistency.undecided?);
     let detail = "No majority agrees. Run `lead` for the member with the right data, and `resync` for each of the others.";
     Some(Finding::new(Reason::NoMajority, message).with_detail(detail))
 }

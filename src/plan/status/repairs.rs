@@ -33,8 +33,7 @@ pub(super) fn diverged_at(
     member: &MemberView<'_>,
     before: Option<Timestamp>,
 ) -> Option<Timestamp> {
-    // `wrong()` has the members whose digests show now that their data differs from the majority's.
-    let latest = if context.found.wrong().contains(&member.id) {
+    let latest = if context.consistency.wrong().contains(&member.id) {
         context.now
     } else if let Some((FaultKind::Diverged, time)) = last_fault(member, context.now) {
         time.0

@@ -3,7 +3,7 @@
 //! A request can keep members from taking part (`Fence`), give a member the leader's data (`Resync`), a new volume (`Replace`) or
 //! another node (`Move`), choose the leader (`Lead`), or go on after the loss of a majority (`Recover`). The module in
 //! `reconcilers` that carries it out says how far it is. The backup agent, a pod of its own, carries out `Backup`, and `Drill`, a
-//! replay of each backup. A request is *void* if it cannot be read, is older than the resource, or was handled before.
+//! replay of each backup.
 
 use std::collections::BTreeMap;
 

@@ -163,7 +163,7 @@ pub fn data(status: &ZkEnsembleStatus) -> Vec<(&'static str, String)> {
     all
 }
 
-/// A sentence about a *repair*: a fault of a member that has healed.
+/// A sentence about a repair: a fault of a member that has healed.
 #[must_use]
 pub fn repair(LastRepair { member, cause, time }: &LastRepair) -> String {
     format!("{member} had {cause} at {:.0}", time.0)
@@ -179,8 +179,7 @@ pub fn of_member(member: &MemberStatus, status: &ZkEnsembleStatus, now: Timestam
     if member.joined && member.state == MemberState::InSync {
         return Severity::Good;
     }
-    // It has not *joined* (synced with the leader and caught up), or is not in sync. Only a member that answers reports a role,
-    // and such a member may yet catch up.
+    // It has not joined, or is not in sync. Only a member that answers reports a role, and such a member may yet catch up.
     let answers = !member.role.is_empty();
     if answers || is_away_as_planned(member, status, now) { Severity::Busy } else { Severity::Bad }
 }
@@ -327,8 +326,8 @@ pub(super) fn last_end(member: &MemberStatus, kubectl: &str) -> Option<String> {
 /// A line if the request is open, or is refused and not older than `REFUSAL_SECONDS`. A refused request without a time has a line
 /// for as long as the status lists it.
 fn request_line(request: &RequestStatus, status: &ZkEnsembleStatus, now: Timestamp) -> Option<String> {
-    // A *request* is an annotation by which a user asks the operator for something. `recover` asks for a leader after a majority
-    // has lost its data. It stays in its annotation after the recovery, and expires there, which would show as a refusal.
+    // `recover` asks for a leader after a majority has lost its data. It stays in its annotation after the recovery, and expires
+    // there, which would show as a refusal.
     if request.name == RequestKind::Recover && status.leader.is_some() {
         return None;
     }

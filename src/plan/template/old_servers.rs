@@ -1,5 +1,5 @@
-//! Reads `spec.bootstrap.ensemble.servers`: the `server.N` lines of the *old ensemble*, the running ZooKeeper from which a
-//! migration takes over. The new members observe those servers until they are promoted to an ensemble of their own.
+//! Reads `spec.bootstrap.ensemble.servers`: the `server.N` lines of the old ensemble of a migration. The new members observe
+//! those servers until they are promoted to an ensemble of their own.
 
 use std::collections::BTreeMap;
 

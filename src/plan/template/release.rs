@@ -1,7 +1,7 @@
-//! The part of every *template*, which is all that a member starts with, that depends on the release of the operator.
+//! The part of every template that depends on the release of the operator.
 //!
 //! The resource defines what is particular to an ensemble. The operator adds probes, hooks, mounts, defaults and the image of
-//! zk-server. Members restart when the *revision*, a hash of both parts, changes.
+//! zk-server. Members restart when the revision, a hash of both parts, changes.
 //!
 //! The status records the release of the last completed rollout as `IMAGE-HASH`. With that, a new operator can compute the revision
 //! that its predecessor would give to the present resource. So it tells an edit of the resource from its own upgrade, and need not

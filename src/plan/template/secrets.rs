@@ -1,9 +1,9 @@
 //! The Secrets whose files members read, and the settings of `zoo.cfg` that name those files.
 //!
 //! Each Secret appears to a member as a directory, and members reload changed certificates by themselves. So the name of a Secret
-//! counts for the *revision*, the hash whose change restarts the members, and its content does not.
+//! counts for the revision, and its content does not.
 //!
-//! Which Secrets a member needs depends on its *stage*. That has a *level* for TLS between members and one for session passwords,
+//! Which Secrets a member needs depends on its stage. That has a level for TLS between members and one for session passwords,
 //! because each is switched on or off in several rollouts: see [`super::transition`].
 
 use std::borrow::Cow;
@@ -74,7 +74,7 @@ pub(crate) fn of_user(ensemble: &Ensemble, stage: TransitionStage) -> Vec<(Secre
     secrets
 }
 
-/// The Secrets that members need while they observe the *old ensemble*, the running ZooKeeper from which a migration takes over.
+/// The Secrets that members need while they observe the old ensemble of a migration.
 pub(crate) fn for_migration(ensemble: &ZkEnsemble) -> Vec<(SecretPurpose, &str)> {
     let mut secrets = Vec::new();
     let Some(old) = ensemble.spec.old_ensemble() else { return secrets };

@@ -1,4 +1,4 @@
-//! Computes the *revision*: a hash of the *template*, which is all that a member starts with.
+//! Computes the [`Revision`] of a template.
 //!
 //! Members restart when the revision changes. So the fields of the hash, their order and their notation must stay as they are
 //! for each release: any change would restart all ensembles.
@@ -58,8 +58,8 @@ impl Revision {
     /// The revision that an operator of `release` gives to the template.
     #[must_use]
     pub fn by(release: &Release, ensemble: &Ensemble, stage: TransitionStage) -> Self {
-        // The revision of the last completed rollout stays if at most settings have changed that its members reload. The memory has
-        // a base only if they can reload: see `reconcilers/reload.rs`.
+        // The revision of the last completed rollout stays if at most settings have changed that its members reload. The memory
+        // has a base only if they can reload: see `reconcilers/reload.rs`.
         let rollout = &ensemble.memory.rollout;
         if let Some(completed) = &rollout.completed
             && let Some(base) = &rollout.completed_base

@@ -5,9 +5,9 @@
 //! uses it, and then every member refuses the old one. Each of these steps is a *level*, and only neighbouring levels are
 //! compatible. A *stage* has one level for each feature.
 //!
-//! Each stage has its own rollout, and the next one begins when the last is complete. The levels are a suffix of the *revision*,
-//! the name of what a member was started with: `0123456789-s3-tls1` requires the secret passwords, and accepts TLS. So the members
-//! themselves show how far they are, and the operator needs no memory of it. `observation/stage_progress.rs` chooses the next stage.
+//! Each stage has its own rollout, and the next one begins when the last is complete. The levels are a suffix of the revision:
+//! `0123456789-s3-tls1` requires the secret passwords, and accepts TLS. So the members themselves show how far they are, and the
+//! operator needs no memory of it. `observation/stage_progress.rs` chooses the next stage.
 
 use zk_crd::ZkEnsemble;
 

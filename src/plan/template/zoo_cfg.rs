@@ -5,8 +5,7 @@
 //! a separate file.
 //!
 //! Both forms begin with the *shared settings*: the operator's defaults, overridden by `spec.config`, overridden by what the
-//! operator depends on. They count for the *revision*, the hash whose change restarts the members. The settings for Secrets follow.
-//! They depend on the *stage*, which says how far a switch of TLS between members, or of session passwords, has come.
+//! operator depends on. They count for the revision. The settings for Secrets follow. They depend on the [`TransitionStage`].
 //!
 //! Every file has `db.autocreate=false`: a member that lost its data must not vote as if it never had any (invariant 9 in
 //! `server/ARCHITECTURE.md`). Only when it bootstraps an ensemble does the operator let members begin without data.

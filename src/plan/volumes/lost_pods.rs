@@ -3,8 +3,8 @@
 //! Such a pod may still run after its member has got a new volume. When its node returns, it has the id of that member, and it can
 //! be a second quorum with other such pods. Its kubelet ends it only after it has reached the API server, if it runs at all.
 //!
-//! So the operator looks for such a pod at its old address once its member has a new PVC, and *fences* it: it tells the server to
-//! take no part. `claimed_at` is the creation time of the PVC that the pod used.
+//! So the operator looks for such a pod at its old address once its member has a new PVC, and fences it. `claimed_at` is the
+//! creation time of the PVC that the pod used.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;

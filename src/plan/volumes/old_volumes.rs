@@ -1,6 +1,6 @@
 //! Finds the PVCs of `spec.bootstrap.volumes`, and chooses the one whose data to keep.
 //!
-//! They are the volumes of a stopped ZooKeeper that a chart or another operator ran. An *agent*, a pod of its own, reads each.
+//! They are the volumes of a stopped ZooKeeper that a chart or another operator ran. An agent reads each.
 
 use std::collections::BTreeSet;
 

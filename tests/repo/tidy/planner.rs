@@ -1,4 +1,5 @@
-//! The planner decides from its `PlannerMemory`. The resource that it gets has no status, so code that read one would find nothing.
+//! The planner decides from its `PlannerMemory`. The resource that it gets has no status, so code that read one would find
+//! nothing.
 
 use crate::source::{self, blank};
 

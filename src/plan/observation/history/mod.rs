@@ -1,11 +1,10 @@
-//! What the planner knows only from earlier reconciles: since when each member has been *joined* (synced with the leader and
-//! caught up), since when it has had a fault, and since when there has been no leader.
+//! What the planner knows only from earlier reconciles: since when each member has been joined, since when it has had a fault,
+//! and since when there has been no leader.
 //!
 //! Each duration starts again at the first observation that does not confirm it. The planner may lose the history at any time:
 //! its waits then begin again.
 //!
-//! `uid` identifies a member's pod, and `boot_id` one run of its process. The *platform* runs the members, and restarts a process
-//! that has ended.
+//! `uid` identifies a member's pod, and `boot_id` one run of its process.
 
 mod record;
 
@@ -157,7 +156,7 @@ impl History {
         self.committed
     }
 
-    /// Whether `id` has been joined for `settle_seconds`, in at least two reconciles.
+    /// Whether `id` has *settled*: it has been joined for `settle_seconds`, in at least two reconciles.
     #[must_use]
     pub fn settled(&self, id: MemberId, settle_seconds: i64, now: Timestamp) -> bool {
         self.joined.get(&id).is_some_and(|joined| joined.has_lasted(settle_seconds, now))

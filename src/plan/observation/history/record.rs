@@ -1,7 +1,6 @@
 //! Records what each reconcile observes in the [`History`].
 //!
-//! A member has *joined* if it is synced with the leader and has caught up. It *serves* if it also gets clients. `uid` identifies
-//! its pod, and `boot_id` one run of its process. A *mismatch* is a digest from the leader that differs from the member's own.
+//! `uid` identifies a member's pod, and `boot_id` one run of its process.
 
 use std::collections::BTreeMap;
 
@@ -24,8 +23,7 @@ const FILL_SECONDS: i64 = 300;
 type Volumes = BTreeMap<MemberId, Volume>;
 
 impl Observed {
-    /// Updates [`Observed::history`] with this observation. An *adapter*, the code that runs the planner on a platform such as
-    /// Kubernetes, calls it once in each reconcile, before [`crate::plan()`].
+    /// Updates [`Observed::history`] with this observation. An adapter calls it once in each reconcile, before [`crate::plan()`].
     pub fn update_history(&mut self, ensemble: &Ensemble, now: Timestamp) {
         let mut history = self.history.clone();
         let view = EnsembleView::new(ensemble, self);

@@ -1,7 +1,7 @@
 //! The ConfigMaps of an ensemble. There are two kinds:
 //!
-//! - `NAME-REVISION` has the `zoo.cfg` of one *revision*, which is the hash of all that a member starts with. So a pod from an old
-//!   template finds settings that fit it. Only the settings that running members reload change in it.
+//! - `NAME-REVISION` has the `zoo.cfg` of one revision. So a pod from an old template finds settings that fit it. Only the
+//!   settings that running members reload change in it.
 //! - `NAME-members` has the list of members, which pods read. It also has what the operator must not forget: the
 //!   [`MembershipRecord`], and the [hints](crate::PlannerMemory::hints).
 

@@ -4,7 +4,7 @@
 //! manifests, and a test reads each one as the type of its kind, so it finds an unknown field without a cluster. The resource owns
 //! every object, and selectors use only labels that never change.
 //!
-//! The template of a pod and its `zoo.cfg` count for the *revision*, the hash whose change restarts the members: see `rendered`.
+//! The template of a pod and its `zoo.cfg` count for the revision: see `rendered`.
 
 mod agent;
 mod certificate;

@@ -1,5 +1,4 @@
-//! The NetworkPolicies: which connections members and agents accept and open. An *agent* is a pod beside the members that makes
-//! or restores backups.
+//! The NetworkPolicies: which connections members and agents accept and open.
 
 use std::collections::BTreeSet;
 

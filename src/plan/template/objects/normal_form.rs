@@ -1,9 +1,8 @@
 //! Brings values of `spec.podTemplate` with the same meaning into the same form.
 //!
-//! Members restart when the *revision*, a hash that covers this field, changes. For Kubernetes, `64e6` equals `64M`, and a
-//! toleration without an operator equals one with `operator: Equal`. Members must not restart after such an edit. So the revision
-//! hashes the *normal form*, which has each amount in its shortest notation, and no field that only repeats a default. Pods get the
-//! field as the user wrote it.
+//! The revision covers this field. For Kubernetes, `64e6` equals `64M`, and a toleration without an operator equals one with
+//! `operator: Equal`. Members must not restart after such an edit. So the revision hashes the *normal form*, which has each
+//! amount in its shortest notation, and no field that only repeats a default. Pods get the field as the user wrote it.
 
 use serde_json::{Map, Value, json};
 use zk_crd::{PodTemplate, shortest};

@@ -3,8 +3,8 @@
 //! A member is ready if it serves clients. The kubelet restarts a member only if its process does not answer at all. A
 //! member without a quorum is not ready, and a restart would not help it.
 //!
-//! Each pod carries its *revision*, the hash of all that it was started with. What this file renders counts for that hash, so an
-//! edit here makes the next release of the operator restart members.
+//! Each pod carries its revision. What this file renders counts for that hash, so an edit here makes the next release of the
+//! operator restart members.
 
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
@@ -35,8 +35,8 @@ const USER: i64 = 1000;
 /// left its Service. Until then they send clients to it, and a client that connects to an address without a pod waits
 /// until its own timeout.
 const LINGER: &str = "2";
-/// Seconds that a stopping pod gets in addition to its *drain*, in which the member sends its clients to other members. It needs
-/// them to read its configuration, answer the `preStop` hook, refuse clients and end.
+/// Seconds that a stopping pod gets in addition to its drain. It needs them to read its configuration, answer the `preStop` hook,
+/// refuse clients and end.
 const GRACE_MARGIN: i32 = 15;
 /// Seconds for one attempt of a probe. The server waits up to a second for its own answer.
 const PROBE_TIMEOUT: u32 = 3;

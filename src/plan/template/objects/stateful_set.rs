@@ -58,8 +58,7 @@ impl std::fmt::Display for PendingRestarts {
     }
 }
 
-/// The members that may run while an ensemble goes into *hibernation*, in which a user has all pods stopped and the
-/// volumes stay.
+/// The members that may run while an ensemble goes into hibernation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AwakeMembers {
     All,
