@@ -131,18 +131,18 @@ fn unusual_state(
         None => {}
     }
 
-    let is_divergent = context.consistency.divergent.contains(&member.id);
+    let is_divergent = context.consistency.wrong().contains(&member.id);
     match member.data {
         MemberData::Unverified => Some(format!("waits for {}", context.pods(member.awaited_voters()))),
         MemberData::Damaged => Some(format!("data cannot be used: {}", member.why_unusable()?)),
-        MemberData::Diverged => Some(MemberState::Divergent.to_string()),
         MemberData::Suspected => Some(MemberState::InDoubt.to_string()),
         MemberData::Blank if !is_divergent => Some("without data".to_owned()),
         MemberData::Unknown
         | MemberData::Loading
         | MemberData::Blank
         | MemberData::Empty
-        | MemberData::Intact => {
+        | MemberData::Intact
+        | MemberData::Diverged => {
             if is_divergent {
                 Some(MemberState::Divergent.to_string())
             } else if context.consistency.reporters.contains(&member.id) {
