@@ -44,6 +44,9 @@ pub struct RunArgs {
     /// version of this operator. After a change, ensembles restart as --max-concurrent-rollouts allows.
     #[arg(long, value_name = "REPOSITORY[:TAG]", env = "ZK_SERVER_IMAGE", default_value_t)]
     pub server_image: ServerImage,
+    /// Create no PodMonitor for an ensemble with `spec.metrics.podMonitor`, because another one covers all members.
+    #[arg(long)]
+    pub no_pod_monitors: bool,
     /// Format of log lines on standard error. $RUST_LOG sets the log level.
     #[arg(long, value_enum, default_value_t = LogFormat::Text)]
     pub log_format: LogFormat,
@@ -71,6 +74,6 @@ pub struct LocalArgs {
     pub server_binary: Option<PathBuf>,
     /// Client port of member 1. Each further member uses the next port. The admin, quorum and election ports are 100,
     /// 200 and 300 higher.
-    #[arg(long, value_name = "N", alias = "client-port", default_value_t = 2181)]
+    #[arg(long, value_name = "N", default_value_t = 2181)]
     pub base_port: u16,
 }

@@ -1,6 +1,6 @@
 //! `ZkEnsemble.status`: what the operator found. Every reconcile computes it again from the observed state.
 //!
-//! The operator bases its decisions only on *hints*: the fields whose description says "Internal to the operator".
+//! Some fields also store what the planner remembers. `PlannerMemory` in `zk-plan` says which.
 //! No state outlasts its cause.
 
 use std::collections::BTreeMap;
@@ -61,7 +61,7 @@ pub struct ZkEnsembleStatus {
     /// its loss.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_commit: Option<LastCommit>,
-    /// Internal to the operator: earlier versions wrote this field in place of `lastCommit`, and this version only reads it.
+    /// Internal to the operator: a stored status may have this field in place of `lastCommit`. The operator only reads it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub awaited_zxid: Option<String>,
     /// Committed writes that the ensemble has lost. The field stays until you run `kubectl zk acknowledge`.
@@ -406,7 +406,6 @@ pub struct RolloutStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_completed: Option<String>,
     /// Internal to the operator: the server image and a hash of what the operator's version added to the revision `lastCompleted`.
-    /// If it is absent, that was the first release.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_completed_release: Option<String>,
     /// Internal to the operator: `lastCompleted`, and a hash of its template without the settings that members reload. While the
@@ -531,29 +530,6 @@ impl ZkEnsembleStatus {
         self.observed_generation == Some(UNSEEN)
     }
 
-    /// `last_commit`, or what the status of an earlier operator has in its place.
-    #[must_use]
-    pub fn known_commit(&self) -> Option<LastCommit> {
-        let earlier = self.awaited_zxid.as_ref().or(self.zxid.as_ref());
-        self.last_commit.clone().or_else(|| Some(LastCommit { zxid: earlier?.clone(), began_ms: None }))
-    }
-
-    /// Sets `Stalled` from the other conditions.
-    pub fn set_stalled(&mut self, before: Option<&Self>, now: Time) {
-        let causes = [
-            (ConditionType::Progressing, Reason::NameTaken),
-            (ConditionType::PodsAdmitted, Reason::PodRefused),
-            (ConditionType::Progressing, Reason::RolloutStalled),
-            (ConditionType::ScaleAllowed, Reason::InvalidSize),
-        ];
-        let cause = causes.into_iter().find_map(|(kind, reason)| {
-            Some((reason, self.condition(kind).filter(|found| found.because(reason))?.message.clone()))
-        });
-        let holds = Some(cause.is_some());
-        let (reason, message) = cause.unwrap_or((Reason::AsExpected, String::new()));
-        self.set(ConditionType::Stalled, (holds, reason, &message), before, now);
-    }
-
     /// The condition of this type, if it was computed.
     #[must_use]
     pub fn condition(&self, wanted: ConditionType) -> Option<&Condition> {
@@ -564,27 +540,6 @@ impl ZkEnsembleStatus {
     #[must_use]
     pub fn has_reason(&self, wanted: ConditionType, reason: Reason) -> bool {
         self.condition(wanted).is_some_and(|condition| condition.because(reason))
-    }
-
-    /// Adds `why` to the message of a condition.
-    pub fn explain(&mut self, wanted: ConditionType, why: &str) {
-        if let Some(condition) = self.conditions.iter_mut().find(|condition| condition.is(wanted)) {
-            condition.message = format!("{}; {why}", condition.message);
-        }
-    }
-
-    /// Sets a condition to false. `before` is the last status, which shows since when the condition has been false.
-    pub fn deny(
-        &mut self,
-        wanted: ConditionType,
-        reason: Reason,
-        message: &str,
-        before: Option<&Self>,
-        now: Time,
-    ) {
-        if self.condition(wanted).is_some() {
-            self.set(wanted, (Some(false), reason, message), before, now);
-        }
     }
 
     /// Sets or adds a condition. `None` is Unknown.

@@ -85,15 +85,9 @@ fn last_restart(status: &ZkEnsembleStatus) -> Option<&str> {
 
 fn of_restart(asked: &ZkEnsemble, status: &ZkEnsembleStatus, value: &str) -> Progress {
     let rollout = &status.rollout;
-    let is_accepted = match status.renewed_at {
-        // A later request includes this one.
-        Some(_) => {
-            last_restart(status) == Some(value)
-                || last_restart(status) != asked.status.as_ref().and_then(last_restart)
-        }
-        // An earlier operator shows the request only by a new revision.
-        None => asked.status.as_ref().is_none_or(|before| before.rollout.revision != rollout.revision),
-    };
+    // A later request includes this one.
+    let is_accepted = last_restart(status) == Some(value)
+        || last_restart(status) != asked.status.as_ref().and_then(last_restart);
     let why =
         status.condition(ConditionType::Progressing).map(|found| found.message.as_str()).unwrap_or_default();
     if !is_accepted {
@@ -152,15 +146,12 @@ mod tests {
 
     #[test]
     fn a_restart_ends_with_its_own_rollout() {
-        let accepted =
-            |value| format!("renewedAt: 2026-01-01T00:00:00Z, lastRequests: {{ {RESTARTED_AT}: {value} }},");
+        let accepted = |value| format!("lastRequests: {{ {RESTARTED_AT}: {value} }},");
         for (before, rollout, expected) in [
             (accepted("Z"), "phase: Complete, revision: new", "open"),
             (accepted("B"), "phase: Waiting, revision: new", "open"),
             (accepted("B"), "phase: Complete, revision: new", "done"),
             (accepted("B"), "phase: Stalled, revision: new", "failed"),
-            (String::new(), "phase: Complete, revision: old", "open"),
-            (String::new(), "phase: Complete, revision: new", "done"),
         ] {
             assert_eq!(
                 outcome(RESTARTED_AT, "B", &format!("{before} rollout: {{ {rollout} }}")),

@@ -1,22 +1,37 @@
 //! The planner: computes a [`Plan`] from the resource, the observed state and the time.
 //!
 //! The planner is pure: it has no clock, no client and no randomness. In each *reconcile*, an adapter of the operator gathers
-//! [`Observed`], calls [`plan()`], creates the plan's `objects`, carries out its `steps` and publishes its `status`. There is one
+//! [`Observed`], calls [`plan()`], creates the plan's `objects`, carries out its `steps` and publishes its status. There is one
 //! adapter for Kubernetes and one for local processes, and the comments call either the *platform*. The planner derives every
 //! decision anew from what was observed. So a restart of the adapter, or a change of the template during a rollout, needs no
 //! special case.
 //!
 //! Each folder imports only those before it:
 //!
-//! 1. [`template`]: what members start with.
-//! 2. `observation`: what an adapter saw, and what follows from it.
-//! 3. `reconcilers`: the reasons to act, their priority order, and the *gates*: the checks that a step is safe now.
-//! 4. [`status`]: what the user is told.
+//! 1. `planner_memory`: what one reconcile leaves for the next.
+//! 2. [`template`]: what members start with.
+//! 3. `observation`: what an adapter saw, and what follows from it.
+//! 4. `reconcilers`: the reasons to act, their priority order, and the gates.
+//! 5. [`status`]: what the user is told.
 //!
 //! What the planner guarantees: no step takes a synced quorum below its majority, the operator never restarts two members that
 //! take part at the same time (`reconcilers/gate.rs`), and in a rollout the leader restarts last (`reconcilers/rollout.rs`). The
 //! exceptions are the restart of a single voter, and a hibernation, in which a user asks to stop all members.
 //! `tests/operator/planner/walk.rs` runs random ensembles through random failures to find a violation.
+//!
+//! # Words
+//!
+//! A *request* is an annotation by which a user asks the operator for something. Each other word of our own is defined once, on
+//! the item that embodies it:
+//!
+//! | about | words |
+//! |---|---|
+//! | what members start with | [`template`], [revision](Revision), [release](Release), [stage](TransitionStage), [target](EnsembleView::target), [proven](EnsembleView::proven) |
+//! | a member's part | [joined](MemberHealth::Joined), [counted](EnsembleView::counted), [settled](History::settled), [serves](MemberView::serves), [fenced](Fence), [non-member](EnsembleView::non_members) |
+//! | a member's trouble | [outdated](MemberView::outdated), [orphan](EnsembleView::is_orphan), [stuck](MemberView::stuck), [lost, cut off](Loss) |
+//! | a member's data | [history, blank, suspected](MemberData), [unusable](MemberData::is_unusable), [divergent, undecided](Consistency), [kept history](zk_member_api::ServerStatus::kept_histories) |
+//! | what the operator does | [step](Step), [sub-reconciler](SubReconciler), [gate](GateClosed), [handover](Step::Resign), [resync](Step::Resync), [recovery](SubReconciler::Recovery), [agent](agent::AgentJob) |
+//! | the ensemble's life | [begun](Observed::membership), [migration, old ensemble](OldEnsemble), [hibernation](Observed::hibernates), [on hold](TooOld), [hints](PlannerMemory::hints) |
 
 // The unit tests reuse the generic code that the library has compiled.
 #[cfg(test)]
@@ -31,7 +46,9 @@ mod layout;
 mod membership;
 mod observation;
 pub mod placement;
+mod planner_memory;
 mod reconcilers;
+mod revision;
 pub mod status;
 mod step;
 pub mod template;
@@ -43,8 +60,8 @@ pub use k8s_openapi::jiff::Timestamp;
 pub use zk_crd::Phase;
 use zk_crd::{ZkEnsemble, ZkEnsembleStatus};
 pub use zk_member_api::{
-    Digest, DiskState, HistoryPresence, MemoryStatus, ReloadStatus, ResyncPhase, ResyncReport, Role,
-    SelfCheck, Zxid,
+    Digest, DiskState, MemberData, MemoryStatus, ReloadStatus, ResyncPhase, ResyncReport, Role, SelfCheck,
+    Zxid,
 };
 
 pub use self::held_template::HeldTemplate;
@@ -54,6 +71,7 @@ pub use self::step::{MembershipChange, Step, StepKey};
 pub use crate::membership::{MemberId, Membership};
 pub use crate::observation::certificates::{Certificate, CertificateFault};
 pub use crate::observation::consistency::Consistency;
+pub use crate::observation::fence::Fence;
 pub use crate::observation::history::{Disk, History, NO_LEADER_GRACE_SECONDS};
 pub use crate::observation::loss::{Loss, out_of_service_command};
 pub use crate::observation::memory_limit::{MemoryRemedy, TooSmall};
@@ -61,19 +79,23 @@ pub use crate::observation::observed::{
     AdmissionRefusal, MemberServices, Node, NodeCapacity, Observed, ObservedMember, OldEnsemble,
     OldPodEnding, Process, UpgradeDelay, Volume, VolumeLimits,
 };
-pub use crate::observation::server_status::{ServerStatus, discard_command, set_aside};
+pub use crate::observation::server_status::ServerStatus;
+pub use crate::observation::too_old::TooOld;
 pub use crate::observation::upgrade::{Upgrade, upgrade, was_upgrading};
 pub use crate::observation::view::{EnsembleView, Leadership, MemberHealth, MemberView};
+pub use crate::planner_memory::{Ensemble, LastCopy, MemberMemory, PlannerMemory, Reported, RolloutMemory};
 use crate::reconcilers::context::ReconcileContext;
 pub use crate::reconcilers::gate::GateClosed;
+use crate::reconcilers::priority::Decision;
 pub use crate::reconcilers::rollout_state::Rollout;
 use crate::reconcilers::{hibernation, nodes, priority, reload, resync, rollout, scaling, storage};
+pub use crate::revision::Revision;
+use crate::status::{AdapterFindings, StatusDraft};
 pub use crate::template::certificates::{issuers, member_service};
 pub use crate::template::objects::{AwakeMembers, PendingRestarts};
 pub use crate::template::old_servers::old_pods;
 pub use crate::template::release::Release;
 pub use crate::template::reloaded::Reloaded;
-pub use crate::template::revision::Revision;
 pub use crate::template::secrets::{AUTHORITY, CERTIFICATE, secrets_of, session_secret_name};
 pub use crate::template::server_image::ServerImage;
 pub use crate::template::transition::{TransitionLevel, TransitionStage};
@@ -95,14 +117,27 @@ pub struct Plan {
     pub names: Names,
     /// The members that may run. All of them, unless the ensemble hibernates.
     pub awake: AwakeMembers,
+    /// Whether the adapter must leave the members and their objects as they are: see [`TooOld`].
+    pub is_on_hold: bool,
     /// The sub-reconciler, or reason to act, that has the steps. None if there is only maintenance, such as growing a volume.
     pub reconciler: Option<SubReconciler>,
     /// The steps to take now, in order. Usually there is one. Empty if there is nothing to do, or if the planner waits.
     pub steps: Vec<Step>,
-    /// The status to publish.
-    pub status: ZkEnsembleStatus,
+    /// The memory for the next reconcile. The adapter renews the fields that say so.
+    pub memory: PlannerMemory,
+    /// The planner's part of [`Self::status`].
+    pub draft: StatusDraft,
     /// Why the plan has these steps, or why it has none. The text stays the same while the situation does.
     pub summary: String,
+}
+
+impl Plan {
+    /// The status to publish, after the adapter has carried out the plan. `before` is the last status, from which conditions and
+    /// problems keep their start.
+    #[must_use]
+    pub fn status(&self, findings: &AdapterFindings, before: Option<&ZkEnsembleStatus>) -> ZkEnsembleStatus {
+        self.draft.clone().build(&self.memory, findings, before)
+    }
 }
 
 /// The members that should exist.
@@ -163,7 +198,7 @@ impl Objects {
 
     /// The whole `zoo.cfg` of a member. That of a non-member lists the members, and the server itself as an observer.
     #[must_use]
-    pub fn zoo_cfg(&self, ensemble: &ZkEnsemble, id: MemberId) -> String {
+    pub fn zoo_cfg(&self, ensemble: &Ensemble, id: MemberId) -> String {
         let mut members = self.committed.clone();
         if !members.contains(id) {
             members.observers.insert(id);
@@ -183,39 +218,41 @@ impl Objects {
 
 /// Decides what to do about `ensemble`, given the observed state and the time.
 #[must_use]
-pub fn plan(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) -> Plan {
+pub fn plan(ensemble: &Ensemble, observed: &Observed, now: Timestamp) -> Plan {
     let plan = plan_present_stage(ensemble, observed, now);
-    let rollout = &plan.status.rollout;
+    let rollout = &plan.memory.rollout;
     // The stage of a revision says how far it is in a change that takes several rollouts.
     let is_last_stage = TransitionStage::of(&plan.objects.revision) == TransitionStage::wanted(ensemble);
-    if rollout.phase != Phase::Complete || is_last_stage {
+    if rollout.phase != Some(Phase::Complete) || is_last_stage {
         return plan;
     }
 
     // Some changes, such as that to TLS, take several rollouts, and the members are ready for the next one. So the planner
     // does not report this rollout as complete, and begins the next one at once.
     let mut ensemble = ensemble.clone();
-    ensemble.status.get_or_insert_default().rollout = rollout.clone();
+    ensemble.memory.rollout = rollout.clone();
     plan_present_stage(&ensemble, observed, now)
 }
 
-fn plan_present_stage(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) -> Plan {
+fn plan_present_stage(ensemble: &Ensemble, observed: &Observed, now: Timestamp) -> Plan {
     // Interpret what was observed.
     let view = EnsembleView::new(ensemble, observed);
     // This compares the digests that the members report, to find those whose data differs.
-    let found = Consistency::of(&view, &observed.history);
+    let consistency = Consistency::of(&view, &observed.history);
 
     // The rollout proposes its steps first, because other sub-reconcilers depend on its phase.
     let mut rollout = rollout::decide(ensemble, &view, observed, now);
-    let context = ReconcileContext { ensemble, observed, view: &view, found: &found, rollout: &rollout, now };
+    let context = ReconcileContext {
+        ensemble,
+        observed,
+        view: &view,
+        consistency: &consistency,
+        rollout: &rollout,
+        now,
+    };
     let decision = priority::decide(&context);
 
-    let mut steps = storage::maintenance(&context);
-    steps.extend(decision.steps.iter().cloned());
-    // These tell each member whether it may replace damaged data by itself, and the zone of its node. They come last, so that a
-    // member that is slow to answer delays no other step.
-    steps.extend(resync::permissions(&context));
-    steps.extend(nodes::zones(&context));
+    let steps = all_steps(&context, &decision);
 
     // Scaling waits until the first start is complete. That start is still under way while the members have yet to take over from
     // an old ensemble (`migrates`), and while the record `first_members` names those that may start without data.
@@ -229,19 +266,43 @@ fn plan_present_stage(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp
     if let Some(reconciler) = decision.reconciler {
         rollout.yield_to(reconciler, &view.names);
     }
-    let context = ReconcileContext { ensemble, observed, view: &view, found: &found, rollout: &rollout, now };
-    let status = status::status(&context, &decision, &steps);
+    let context = ReconcileContext {
+        ensemble,
+        observed,
+        view: &view,
+        consistency: &consistency,
+        rollout: &rollout,
+        now,
+    };
+    let memory = status::remember(&context, &decision, &steps);
+    let draft = status::draft(&context, &decision, &memory);
 
     Plan {
         objects,
-        template: rollout::revision_for_lost(ensemble, &view, observed, now).clone(),
+        template: rollout::revision_for_missing(ensemble, &view, observed, now).clone(),
         settings: reload::settings(ensemble, &view),
         awake: hibernation::awake(&context),
+        is_on_hold: view.hold().is_some(),
         reconciler: decision.reconciler,
         summary: decision.summary(&context),
         steps,
-        status,
+        memory,
+        draft,
         membership: view.membership,
         names: view.names,
     }
+}
+
+/// The steps of `decision`, and those of maintenance.
+fn all_steps(context: &ReconcileContext<'_>, decision: &Decision) -> Vec<Step> {
+    if context.view.hold().is_some() {
+        return Vec::new();
+    }
+
+    let mut steps = storage::maintenance(context);
+    steps.extend(decision.steps.iter().cloned());
+    // These come last, so that a member that is slow to answer delays no other step.
+    steps.extend(resync::permissions(context));
+    steps.extend(nodes::zones(context));
+    steps
 }

@@ -59,8 +59,11 @@ spec:
             - --leader-elect={{ .Values.leaderElection.enabled }}
             - --lease-name={{ include "zk-operator.fullname" . }}
             - --concurrency={{ .Values.concurrency }}
-            - --max-concurrent-rollouts={{ .Values.maxConcurrentRollouts | default 1 }}
+            - --max-concurrent-rollouts={{ .Values.maxConcurrentRollouts }}
             - --log-format={{ .Values.logFormat }}
+            {{- if .Values.metrics.podMonitor.enabled }}
+            - --no-pod-monitors
+            {{- end }}
             {{- range .Values.watchNamespaces }}
             - --namespace={{ . }}
             {{- end }}

@@ -5,7 +5,7 @@ use kube::runtime::watcher::Event;
 use serde_json::{Value, json};
 use zk_crd::{PAUSE, ZkEnsemble};
 use zk_plan::template::objects::{AGENT, DesiredState};
-use zk_plan::{History, Layout, MemberId, Membership, Revision, Timestamp};
+use zk_plan::{Ensemble, History, Layout, MemberId, Membership, Revision, Timestamp};
 
 use super::agents::{Agents, Deployed};
 use super::apply::LastApplied;
@@ -79,8 +79,9 @@ async fn the_status_renews_a_deleted_record_if_a_pvc_is_left() {
 async fn a_deployment_of_another_owner_stays_although_its_pod_looks_like_an_agent() {
     let (api, other) = (FakeApi::start(), "/apis/apps/v1/namespaces/n/deployments/other");
     api.put(other, json!({ "metadata": { "name": "other" } }));
+    let zoo = api.ensemble("zoo", "");
     let desired_state = DesiredState {
-        ensemble: &api.ensemble("zoo", ""),
+        ensemble: &Ensemble::from(&zoo),
         revision: Revision::default(),
         server_image: zk_plan::ServerImage::default(),
         layout: Layout::Cluster { namespace: "n".to_owned(), domain: "d".to_owned() },
@@ -94,7 +95,7 @@ async fn a_deployment_of_another_owner_stays_although_its_pod_looks_like_an_agen
         has_unready_voter: false,
     };
     let pod = serde_json::from_value(json!({ "metadata": { "labels": { AGENT: "other" } } })).expect("a pod");
-    Agents::new(&api.cluster, &desired_state, &[pod], &mut Deployed::default()).remove_others().await;
+    Agents::new(&api.cluster, &zoo, &desired_state, &[pod], &mut Deployed::default()).remove_others().await;
     assert!(api.has(other));
 }
 
@@ -202,4 +203,48 @@ async fn a_member_on_a_tainted_node_is_tied_unless_its_volume_can_leave() {
         api.cluster.observe(&zoo, History::default(), &applied, &mut None, true, Timestamp::now()).await;
     let observation = observation.expect("an observation");
     assert_eq!(Vec::from_iter(observation.observed.volume_limits.tied), [MemberId(1), MemberId(3)]);
+}
+
+/// The way from any version without the operator 0.4.0 in between: the user deletes the StatefulSets.
+#[tokio::test]
+async fn a_set_on_hold_keeps_its_template_and_can_be_deleted_without_its_pvcs() {
+    const SET: &str = "/apis/apps/v1/namespaces/n/statefulsets/zoo";
+    let api = FakeApi::start();
+    reconcile(&api, &api.ensemble("zoo", "")).await;
+    let mut stored = api.get(SET);
+    stored["metadata"]["uid"] = "set".into();
+    stored["spec"]["persistentVolumeClaimRetentionPolicy"]["whenDeleted"] = "Delete".into();
+    stored["spec"]["template"]["spec"]["containers"][0]["image"] = "zk-server:0.1.0".into();
+    api.put(SET, stored.clone());
+    let owner = json!({ "apiVersion": "apps/v1", "kind": "StatefulSet", "name": "zoo", "uid": "set" });
+    labelled(&api, PVCS, "data-zoo-0", json!({ "metadata": { "ownerReferences": [owner] } }));
+
+    let on_hold = api.ensemble("zoo", "version: 0.1.0");
+    reconcile(&api, &on_hold).await;
+    reconcile(&api, &on_hold).await;
+
+    assert_eq!(api.condition("zoo", "Ready")[1], "ServerTooOld");
+    assert_eq!(api.get(SET)["spec"]["template"], stored["spec"]["template"]);
+    assert_eq!(owners(&api, "data-zoo-0"), [Value::Null; 0], "the deletion of the set leaves the PVC");
+
+    api.delete(SET);
+    reconcile(&api, &api.ensemble("zoo", "")).await;
+
+    let image = api.get(SET)["spec"]["template"]["spec"]["containers"][0]["image"].take();
+    assert_eq!(image, zk_plan::ServerImage::default().to_string());
+    assert!(api.has(&path(PVCS, "data-zoo-0")));
+}
+
+/// Fault: with both PodMonitors, Prometheus scraped each member twice.
+#[tokio::test]
+async fn the_pod_monitor_of_an_ensemble_goes_if_another_one_covers_all_members() {
+    const MONITOR: &str = "/apis/monitoring.coreos.com/v1/namespaces/n/podmonitors/zoo";
+    let mut api = FakeApi::start();
+    let zoo = api.ensemble("zoo", "metrics: { podMonitor: true }");
+    reconcile(&api, &zoo).await;
+    assert!(api.has(MONITOR));
+
+    api.cluster = api.cluster.clone().with_pod_monitors(false);
+    reconcile(&api, &zoo).await;
+    assert!(!api.has(MONITOR));
 }

@@ -1,15 +1,15 @@
 //! Applies all objects of one ensemble, and deletes those that are no longer wanted.
 //!
-//! A *component* is the voters or the observers, and has one StatefulSet. A *revision* identifies one pod template, and has a
-//! ConfigMap with its settings. A StatefulSet does not always hold the newest template: it holds the one that a pod should get
-//! if it is created now. The planner chooses it ([`HeldTemplate`]), so that a new template reaches one member at a time.
+//! A *component* is the voters or the observers, and has one StatefulSet. Each revision has a ConfigMap with its settings. A
+//! StatefulSet does not always hold the newest template: it holds the one that a pod should get if it is created now. The planner
+//! chooses it ([`HeldTemplate`]), so that a new template reaches one member at a time.
 //!
 //! The order is Secrets and Certificates, then the settings and the other shared objects, then the StatefulSets, and then the
 //! members' own Services. Deletions affect only objects that the resource owns. They come last, except that of a StatefulSet whose
 //! claim templates have to change.
 //!
-//! The *planner* (`zk-plan`) decides what the ensemble needs, from an *observation* of its objects and members. The objects in it
-//! come from the cache of the watches, or from the API server if the observation is *fresh*.
+//! The planner (`zk-plan`) decides what the ensemble needs, from an observation of its objects and members. The objects in it
+//! come from the cache of the watches, or from the API server if the observation is fresh.
 
 use std::collections::BTreeSet;
 
@@ -23,12 +23,13 @@ use zk_plan::template::objects::{
     Component, DesiredState, Manifest, ObjectKind, POD_MONITOR, put_settings, revision_of_config,
     session_secret, stateful_set, stateful_set_name, token_secret,
 };
-use zk_plan::{HeldTemplate, PendingRestarts, Plan, Revision, TransitionStage};
+use zk_plan::{Ensemble, HeldTemplate, PendingRestarts, Plan, Revision, TransitionStage};
 
 use super::apply::{Applier, missing};
 use super::context::StepContext;
 use super::events::Event;
 use super::observation::ClusterObservation;
+use super::reconcile::desired_state;
 use super::{Cluster, Error, templates};
 
 /// Kinds of which an ensemble has objects only if the resource asks for them.
@@ -73,7 +74,7 @@ impl Cluster {
 
     /// Whether this operator renders the template of `revision` from the present resource. An earlier operator may have
     /// rendered another template for the same resource, and that template has its own revision.
-    fn renders(&self, ensemble: &ZkEnsemble, revision: &Revision) -> bool {
+    fn renders(&self, ensemble: &Ensemble, revision: &Revision) -> bool {
         *revision == Revision::by(&self.release, ensemble, TransitionStage::of(revision))
     }
 
@@ -102,7 +103,7 @@ impl StepContext<'_> {
         plan: &Plan,
         observation: &ClusterObservation,
     ) -> Result<Option<Error>, Error> {
-        let desired = self.desired_state(plan, observation);
+        let desired = desired_state(plan, observation);
         // The operator has not recorded a membership yet, so the ensemble is new.
         if observation.record.is_none() {
             self.check_names(&desired, observation).await?;
@@ -206,12 +207,11 @@ impl StepContext<'_> {
     ) -> Vec<Manifest> {
         // The plan has the settings that servers reload without a restart. If an earlier operator made the ConfigMap of this
         // revision, all other lines in it must stay as they are.
-        let is_own_revision = self.cluster.renders(self.ensemble, &desired.revision);
-        let earlier_config = observation
-            .config(&desired.revision)
-            .filter(|config| !is_own_revision || config.immutable == Some(true));
+        let is_own_revision = self.cluster.renders(desired.ensemble, &desired.revision);
+        let earlier_config = if is_own_revision { None } else { observation.config(&desired.revision) };
 
         let mut manifests = desired.manifests();
+        manifests.retain(|manifest| manifest.kind != POD_MONITOR || self.cluster.creates_pod_monitors);
         for manifest in &mut manifests {
             put_settings(manifest, &plan.settings, earlier_config);
         }
@@ -238,9 +238,9 @@ impl StepContext<'_> {
             manifest.body["metadata"]["annotations"][REFUSED] = "true".into();
         }
 
-        // In a *hibernation*, a user has asked to stop all members, and `plan.awake` has those that may still run. The replicas
-        // only go down: a member that has stopped stays so, whatever the planner still waits for.
-        if observation.observed.hibernates(self.ensemble) {
+        // In a hibernation, `plan.awake` has the members that may still run. The replicas only go down: a member that has stopped
+        // stays so, whatever the planner still waits for.
+        if observation.observed.hibernates(desired.ensemble) {
             let present = match observation.sets.get(&component).and_then(|set| set.spec.as_ref()?.replicas) {
                 Some(replicas) => u64::from(replicas.unsigned_abs()),
                 None => observation.pod_count(component),
@@ -357,9 +357,8 @@ impl StepContext<'_> {
     ) -> Result<(), Error> {
         // A revision is also needed if the status records that members have worked with it, if the plan uses it, or if a member
         // or a set has it.
-        let rollout = &plan.status.rollout;
-        let proven = rollout.last_completed.iter().chain(&rollout.joined_revisions);
-        needed.extend(proven.map(|text| Revision::recorded(text)));
+        let rollout = &plan.memory.rollout;
+        needed.extend(rollout.completed.iter().chain(&rollout.joined).cloned());
         needed.extend([plan.objects.revision.clone(), plan.template.clone()]);
         needed.extend(observation.observed.members.values().map(|member| member.revision.clone()));
         needed.extend(observation.sets.values().filter_map(templates::held));

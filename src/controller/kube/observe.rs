@@ -1,5 +1,5 @@
-//! Observes an ensemble: reads its Kubernetes objects, and asks each member for its role, zxid and health (its *server
-//! status*). The result is the input of the *planner*, which decides on *steps*, such as the restart of a member.
+//! Observes an ensemble: reads its Kubernetes objects, and asks each member for its role, zxid and health (its server status).
+//! The result is the input of the planner, which decides on steps, such as the restart of a member.
 //!
 //! The objects usually come from the cache, which the watches fill, so they cost no requests. A *fresh* observation reads the
 //! members' pods, the StatefulSets, the ConfigMaps and the PVCs from the API server. The operator makes one before it carries out
@@ -10,8 +10,7 @@
 //! only if its owner reference names the resource. The list `configs` is not filtered in that way: `versions` says which of its
 //! ConfigMaps are the ensemble's own.
 //!
-//! An *agent* is a pod that backs up or restores the ensemble. Agents come from the cache even in a fresh observation, so none is
-//! seen until the cache is filled. An ensemble has *begun* once a quorum has had data.
+//! Agents come from the cache even in a fresh observation, so none is seen until the cache is filled.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
@@ -29,9 +28,10 @@ use zk_plan::template::objects::{
     AGENT, Component, MembershipRecord, ObjectKind, member_of_pod, recorded, selector_text, stateful_set_name,
 };
 use zk_plan::{
-    History, Layout, MemberId, MemberServices, Membership, Observed, ObservedMember, PendingRestarts,
-    Process, Timestamp, member_service,
+    Ensemble, History, Layout, MemberId, MemberServices, Membership, Observed, PendingRestarts, Process,
+    Timestamp, member_service,
 };
+use zk_probe::ProbeError;
 
 use super::apply::{LastApplied, ObjectVersion, ObjectVersions, is_owned_by};
 use super::cache::Objects;
@@ -96,7 +96,8 @@ impl Cluster {
         versions.extend(unwatched.versions(name));
 
         // Until the ensemble has begun, the record names the members that may start without data. Afterwards it is the membership.
-        let record = membership_record(ensemble, &objects, owner)?;
+        let planned = Ensemble::from(ensemble);
+        let record = membership_record(&planned, &objects, owner)?;
         let layout =
             Layout::Cluster { namespace: namespace.to_owned(), domain: ensemble.spec.cluster_domain.clone() };
         let observed = Observed {
@@ -119,6 +120,7 @@ impl Cluster {
 
         let Objects { pods, sets, configs, pvcs, .. } = objects;
         let mut observation = ClusterObservation {
+            ensemble: planned,
             observed,
             record,
             pods: member_pods(ensemble, pods),
@@ -184,7 +186,7 @@ impl Cluster {
         observation: &mut ClusterObservation,
         now: Timestamp,
     ) -> Result<(), Error> {
-        observation.observed.members = poll_members(observation, now).await;
+        poll_members(observation, now).await;
 
         // The nodes of lost pods that a user or the cloud has declared to be off, so that those pods cannot still run.
         observation.observed.nodes_off = nodes::turned_off(ensemble, &self.nodes);
@@ -220,42 +222,39 @@ impl Cluster {
 }
 
 /// Asks all running members at the same time.
-async fn poll_members(
-    observation: &ClusterObservation,
-    now: Timestamp,
-) -> BTreeMap<MemberId, ObservedMember> {
+async fn poll_members(observation: &mut ClusterObservation, now: Timestamp) {
     let polls = observation.pods.iter().map(|(id, pod)| async move {
         // The server status is `None` at first, because the pod's state decides whether to ask for one.
-        let mut member = pods::observed(pod, None, now);
-        if let (Process::Running, Some(host)) = (&member.process, address(pod)) {
-            // The planner needs to know only that a member does not answer, and not why.
-            member.server_status = zk_probe::member(host, zk_plan::POD_ADMIN_PORT).await.ok();
-        }
-
-        // Earlier operators made immutable ConfigMaps. No new setting reaches a member through one, so the planner must not count
-        // on that server's ability to reload its settings.
-        let is_immutable =
-            observation.config(&member.revision).is_some_and(|config| config.immutable == Some(true));
-        if is_immutable && let Some(server_status) = &mut member.server_status {
-            server_status.reload = None;
-        }
-        (*id, member)
+        let member = pods::observed(pod, None, now);
+        let answer = match (&member.process, address(pod)) {
+            (Process::Running, Some(host)) => Some(zk_probe::member(host, zk_plan::POD_ADMIN_PORT).await),
+            _ => None,
+        };
+        (*id, member, answer)
     });
-    let mut members: BTreeMap<_, _> = join_all(polls).await.into_iter().collect();
+
+    for (id, mut member, answer) in join_all(polls).await {
+        match answer {
+            Some(Ok(server_status)) => member.server_status = Some(server_status),
+            Some(Err(ProbeError::TooOld { version, .. })) => member.too_old = Some(version),
+            // The planner needs to know only that a member does not answer, and not why.
+            Some(Err(_)) | None => {}
+        }
+        observation.observed.members.insert(id, member);
+    }
 
     // In a restart, the old pod may be gone before its successor exists. The planner must still see that member.
     for component in Component::ALL {
         let PendingRestarts(restarts) = observation.pending_restarts(component);
         for (id, uid) in restarts {
-            members.entry(id).or_insert_with(|| pods::gone(&uid, now));
+            observation.observed.members.entry(id).or_insert_with(|| pods::gone(&uid, now));
         }
     }
-    members
 }
 
 /// Returns the membership that the operator has recorded in a ConfigMap. If that is gone, the copy in the status counts.
 fn membership_record(
-    ensemble: &ZkEnsemble,
+    ensemble: &Ensemble,
     objects: &Objects,
     owner: &str,
 ) -> Result<Option<MembershipRecord>, Error> {
@@ -273,7 +272,7 @@ fn membership_record(
     if objects.pvcs.is_empty() {
         return Ok(None);
     }
-    Ok(Membership::published(ensemble).map(|members| MembershipRecord { members, begun: true }))
+    Ok(ensemble.memory.configuration.clone().map(|members| MembershipRecord { members, begun: true }))
 }
 
 /// Returns the versions of the objects that belong to the resource with the UID `owner`.

@@ -3,20 +3,11 @@
 //! A change of a Kubernetes object starts a reconcile at once. No watch reports what happens inside the members, such as an
 //! election or the end of a sync, so the operator also polls. It polls often while a user waits for the result, and seldom
 //! while the ensemble is in its wanted state.
-//!
-//! # Terms
-//!
-//! - A *step* is a single change that the plan of a reconcile asks for, such as the restart of one member.
-//! - An ensemble *bootstraps* until it has *begun*, which is when a quorum has had data. It may get that data from a restore, or
-//!   from a *migration*, in which its members follow an old ensemble. The *promotion* ends a migration: the members take over, and
-//!   writes wait meanwhile.
-//! - The backup *agent* is the pod that writes backups. A user can *request* a snapshot from it, or a *drill*: a check of all
-//!   backups.
 
 use std::time::Duration;
 
 use zk_crd::{ConditionExt as _, ConditionType, ZkEnsemble, ZkEnsembleStatus};
-use zk_plan::{Phase, Plan, Timestamp};
+use zk_plan::{Phase, Timestamp};
 
 /// The delay while writes wait for a promotion, or after an agent has ended a request.
 pub(super) const AT_ONCE: Duration = Duration::from_millis(100);
@@ -33,15 +24,14 @@ const BOOTSTRAP_DELAY_MAX: Duration = Duration::from_secs(60);
 /// for the user, so the fastest polls end.
 const PROMOTION_SECONDS: i64 = 60;
 
-/// Returns the time until the next reconcile. `ensemble` has the previous status, and `plan` the new one. `has_refusal` says
-/// whether a step or an object has to wait.
+/// Returns the time until the next reconcile. `ensemble` has the previous status, and `status` is the new one. `is_acting` says
+/// whether there was a step, or an object has to wait.
 pub(super) fn requeue_delay(
     ensemble: &ZkEnsemble,
-    plan: &Plan,
-    has_refusal: bool,
+    status: &ZkEnsembleStatus,
+    is_acting: bool,
     now: Timestamp,
 ) -> Duration {
-    let status = &plan.status;
     if writes_await_promotion(ensemble, status, now) || agent_has_ended_request(ensemble, status) {
         return AT_ONCE;
     }
@@ -55,7 +45,7 @@ pub(super) fn requeue_delay(
         return CHANGING;
     }
 
-    if has_refusal || !plan.steps.is_empty() {
+    if is_acting {
         return SOON;
     }
     if is_bootstrapping {

@@ -3,24 +3,23 @@
 //!
 //! The planner has two separate findings. A member that *saw a mismatch* computed another digest than its leader sent. One of the
 //! two is wrong, and the member's count of mismatches does not show which. A member that *differs* has another digest at the same
-//! zxid than a majority of the voters. Of these two findings, only the second causes a *resync*, in which it replaces its data
-//! with the leader's.
+//! zxid than a majority of the voters. Of these two findings, only the second causes a resync.
 //!
 //! For example, A and B report the digest x at 1/5 (transaction 5 of epoch 1), and C reports y: C is *divergent*. If B is synced
 //! and has reported no digest for 1/5 yet, the difference is *unconfirmed*. If B reports z, it is *undecided*, and a person has
 //! to choose.
 //!
-//! Servers of recent releases also compare their data among themselves, and report the result. One that is *suspected of
-//! divergence* (`doubt`) waits for such a comparison. One that is *outvoted* (`diverged`) has lost it.
+//! The servers also compare their data among themselves, and report the result. One that is [suspected](MemberData::Suspected)
+//! waits for such a comparison.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use zk_crd::RESYNC;
-use zk_member_api::{ResyncPhase, Zxid};
+use zk_member_api::{MemberData, ResyncPhase, Zxid};
 
 use super::history::History;
 use super::server_status::ServerStatus;
-use super::view::{EnsembleView, MemberView};
+use super::view::EnsembleView;
 use crate::layout::Names;
 use crate::membership::MemberId;
 
@@ -60,7 +59,8 @@ impl<'a> Comparison<'a> {
         let mut groups: BTreeMap<_, ByDigest<'_>> = BTreeMap::new();
         for member in &view.members {
             let Some(status) = member.server_status() else { continue };
-            // A tree that is suspected of divergence is no evidence, and the members decide about it among themselves.
+            // A tree that is suspected of divergence is no evidence, and the members decide about it among themselves. That
+            // holds after they have decided against it too, so the flag counts and not `MemberData::Suspected`.
             if status.doubt.is_some() {
                 continue;
             }
@@ -76,13 +76,9 @@ impl<'a> Comparison<'a> {
         self.by_digest.len() > 1
     }
 
-    /// The members that have the digest of a majority of the voters. None without such a majority, or if it is not decisive.
+    /// The members that have the digest of a majority of the voters. None without such a majority.
     fn majority(&self, view: &EnsembleView<'_>) -> Option<&BTreeSet<MemberId>> {
-        self.by_digest.values().find(|ids| {
-            // If another member disagrees, a majority of possible copies does not outweigh it.
-            let is_decisive = !self.shows_difference() || !may_be_copies(view, ids);
-            votes(view, ids) >= view.membership.quorum() && is_decisive
-        })
+        self.by_digest.values().find(|ids| votes(view, ids) >= view.membership.quorum())
     }
 
     /// Whether members differ, and nothing shows which are right. A difference that is explained by members already found
@@ -105,33 +101,16 @@ fn votes(view: &EnsembleView<'_>, ids: &BTreeSet<MemberId>) -> usize {
     ids.intersection(&view.membership.voters).count()
 }
 
-/// A server of an earlier release hands out its tree although it has seen a mismatch. The members that agree with it and have seen
-/// none may be its copies, and a copy is no independent replica.
-fn may_be_copies(view: &EnsembleView<'_>, agreeing: &BTreeSet<MemberId>) -> bool {
-    let statuses = || agreeing.iter().filter_map(|id| view.member(*id)?.server_status());
-    let has_source = statuses().any(|status| status.diverged.is_none() && status.digest_mismatches > 0);
-    has_source && statuses().any(|status| status.digest_mismatches == 0)
-}
-
 /// Whether the member's count of mismatches says nothing about its present data. The count is not reset by a resync, nor by a
-/// comparison among the servers. If all servers can compare, which they show by reporting `diverged`, a member passes a
-/// comparison when it joins a leader. From then on, `doubt` says whether a mismatch is open.
+/// comparison among the servers. A member passes a comparison when it joins a leader. From then on, `doubt` says whether a
+/// mismatch is open.
 fn is_count_outdated(view: &EnsembleView<'_>, status: &ServerStatus) -> bool {
-    // The member cannot compare, or has lost a comparison.
-    if status.diverged != Some(false) {
-        return false;
-    }
-
     // A resync that has not failed replaces the data in which the member saw the mismatch.
     let has_copied = status.resync.as_ref().is_some_and(|resync| resync.phase != ResyncPhase::Failed);
-    let all_compare =
-        view.members.iter().filter_map(MemberView::server_status).all(|other| other.diverged.is_some());
-    // An *absence* is a period in which the member had no leader. It has been with one if an absence began with the loss of a
-    // leader, or has ended.
-    let has_joined =
-        status.absences.iter().flatten().any(|absence| absence.leader.is_some() || absence.end.is_some());
+    // It has had a leader if one of its absences began with the loss of one, or has ended.
+    let has_joined = status.absences.iter().any(|absence| absence.leader.is_some() || absence.end.is_some());
     // A single voter leads without another voter's tree to compare with.
-    let has_passed_comparison = all_compare && has_joined && view.membership.voters.len() > 1;
+    let has_passed_comparison = has_joined && view.membership.voters.len() > 1;
     has_copied || has_passed_comparison
 }
 
@@ -139,69 +118,81 @@ impl Consistency {
     /// Compares digests of the same version at the same zxid, and includes the mismatches that members saw.
     #[must_use]
     pub fn of(view: &EnsembleView<'_>, history: &History) -> Self {
-        let mut found = Self::compare(view);
+        let mut consistency = Self::compare(view);
 
         // A digest covers the whole tree, so a mismatch is over when the member has agreed with a majority after it.
         // `mismatch_at` is the zxid that the member had applied when it saw its last mismatch.
-        found.reporters.retain(|id| match (found.agreed.get(id), history.mismatch_at(*id)) {
+        consistency.reporters.retain(|id| match (consistency.agreed.get(id), history.mismatch_at(*id)) {
             (Some(agreed_at), Some(mismatch_at)) => *agreed_at <= mismatch_at,
             _ => true,
         });
-        found
+        consistency
     }
 
     /// Like [`Self::of`] without a history: a member stays among the `reporters` even if it has agreed with a majority since its
     /// mismatch.
     pub(crate) fn compare(view: &EnsembleView<'_>) -> Self {
-        let mut found = Self::reported_by_members(view);
+        let mut consistency = Self::reported_by_members(view);
         let comparisons = Comparison::all(view);
 
         // Each majority shows who is right at its zxid. The zxids ascend, so `agreed` keeps the highest.
         for comparison in &comparisons {
             let Some(majority) = comparison.majority(view) else { continue };
-            found.agreed.extend(majority.iter().map(|id| (*id, comparison.zxid)));
-            found
+            consistency.agreed.extend(majority.iter().map(|id| (*id, comparison.zxid)));
+            consistency
                 .divergent
                 .extend(comparison.by_digest.values().flatten().filter(|id| !majority.contains(id)));
         }
 
-        for comparison in comparisons.iter().filter(|comparison| comparison.is_open(view, &found.divergent)) {
+        for comparison in
+            comparisons.iter().filter(|comparison| comparison.is_open(view, &consistency.divergent))
+        {
             if comparison.may_be_decided(view) {
-                found.unconfirmed = Some(comparison.zxid);
+                consistency.unconfirmed = Some(comparison.zxid);
             } else {
-                found.undecided = Some(comparison.zxid);
+                consistency.undecided = Some(comparison.zxid);
             }
         }
 
         // If majorities at different zxids contradict each other, no majority is right at all of them.
-        let right_voters = view.membership.voters.difference(&found.divergent).count();
-        if right_voters < view.membership.quorum() && found.undecided.is_none() {
+        let right_voters = view.membership.voters.difference(&consistency.divergent).count();
+        if right_voters < view.membership.quorum() && consistency.undecided.is_none() {
             let last_difference = comparisons.iter().rfind(|comparison| comparison.shows_difference());
-            found.undecided = last_difference.map(|comparison| comparison.zxid);
+            consistency.undecided = last_difference.map(|comparison| comparison.zxid);
         }
 
         // `divergent` causes a resync, which replaces data. While a difference is open, that data may be the right one.
-        if found.undecided.is_some() || found.unconfirmed.is_some() {
-            found.divergent.clear();
+        if consistency.undecided.is_some() || consistency.unconfirmed.is_some() {
+            consistency.divergent.clear();
         }
-        found
+        consistency
     }
 
     /// What the members have found out themselves.
     fn reported_by_members(view: &EnsembleView<'_>) -> Self {
-        let mut found = Self::default();
+        let mut consistency = Self::default();
         for member in &view.members {
             let Some(status) = member.server_status() else { continue };
-            if status.diverged == Some(true) {
-                found.outvoted.insert(member.id);
-            } else if status.doubt.is_some() {
-                found.in_doubt.insert(member.id);
-            } else if status.digest_mismatches > 0 && !status.no_history && !is_count_outdated(view, status) {
-                // A member with `no_history` is left out, because it has no data left to which its count could apply.
-                found.reporters.insert(member.id);
-            }
+            let has_open_mismatch = status.digest_mismatches > 0 && !is_count_outdated(view, status);
+            let finding = match member.data {
+                MemberData::Diverged => &mut consistency.outvoted,
+                MemberData::Suspected => &mut consistency.in_doubt,
+                // No data is left to which a count of mismatches could apply.
+                MemberData::Unknown | MemberData::Blank => continue,
+                MemberData::Loading
+                | MemberData::Empty
+                | MemberData::Intact
+                | MemberData::Unverified
+                | MemberData::Damaged => {
+                    if !has_open_mismatch {
+                        continue;
+                    }
+                    &mut consistency.reporters
+                }
+            };
+            finding.insert(member.id);
         }
-        found
+        consistency
     }
 
     /// Whether `id` has the digest of a majority of the voters at some reported zxid. It may still be `divergent` at another.

@@ -1,10 +1,9 @@
-//! What the reports of the members say about the *old ensemble*: the running ZooKeeper from which a migration takes over.
+//! What the reports of the members say about the [`OldEnsemble`].
 //!
-//! During a migration, the *members* (the pods of this operator) follow the old servers as observers.
+//! During a migration, the members (the pods of this operator) follow the old servers as observers.
 //!
 //! Each member reports which old servers it reaches, and a *summary* of those that serve: their version, mode, zxid and clients.
-//! `old.ending` has the old voters whose pods Kubernetes is ending for good. The *promotion* makes the members an ensemble of
-//! their own.
+//! `old.ending` has the old voters whose pods Kubernetes is ending for good.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,6 +11,7 @@ use zk_crd::ZkEnsemble;
 use zk_member_api::{SourceServer, SourceSummary, Zxid};
 
 use super::observed::{OldEnsemble, OldPodEnding};
+use crate::planner_memory::Ensemble;
 use crate::template::old_servers::FIELD;
 
 /// What each member says about each old server. So a server appears once for each member.
@@ -72,16 +72,12 @@ pub(crate) fn clients(old: &OldEnsemble) -> Option<i64> {
 /// The last transaction that a server has reported, now or earlier. A promotion needs a member that has it. By then the old
 /// servers are stopped, so the status keeps the value as `source_zxid`. The start of an epoch (counter 0) is no transaction, and
 /// a server that the members cannot follow gives them none.
-pub(crate) fn last_zxid(ensemble: &ZkEnsemble, old: &OldEnsemble) -> Option<Zxid> {
-    let before = ensemble
-        .status
-        .as_ref()
-        .and_then(|status| status.migration.as_ref()?.source_zxid.as_ref()?.parse().ok());
+pub(crate) fn last_zxid(ensemble: &Ensemble, old: &OldEnsemble) -> Option<Zxid> {
     let now = summaries(old)
         .into_values()
         .filter(|summary| unsupported(summary).is_none())
         .map(|summary| summary.zxid);
-    now.filter(|zxid| zxid.counter() > 0).chain(before).max()
+    now.filter(|zxid| zxid.counter() > 0).chain(ensemble.memory.source_zxid).max()
 }
 
 /// Checks that the members can follow these servers, and that the resource lists every voter.

@@ -1,49 +1,26 @@
 //! The server status of a member (`/commands/member`), and what it means by the operator's own conventions.
-//!
-//! A *fenced* member was told to take no part, and reports the reason that it was given. In a *resync*, the operator fences a
-//! member, which then moves its data into a *quarantine* directory and copies the leader's. A *kept history* is retained data
-//! with transactions that the member's leader never had.
 
-use k8s_openapi::jiff::Timestamp;
 use zk_crd::ZkEnsemble;
-use zk_member_api::RetainedDataStatus;
 
-use crate::layout::POD_DATA_DIR;
 use crate::membership::{MemberId, Membership};
 
 /// What one member reports about itself.
 pub type ServerStatus = zk_member_api::ServerStatus<MemberId>;
-
-/// Start of the reason of a fence for a resync. The time follows. Operators find the fence by this text, so it must not change.
-pub(crate) const RESYNC_FENCE: &str = "it takes over the leader's data, since ";
-
-/// Since when the member has been fenced for a resync.
-pub(crate) fn fenced_for_resync(status: &ServerStatus) -> Option<Timestamp> {
-    if !status.fenced {
-        return None;
-    }
-    status.fence_reason.as_deref()?.strip_prefix(RESYNC_FENCE)?.parse().ok()
-}
-
-/// Whether a resync of the member is under way: the operator has fenced it for one, or it reports one that has not ended.
-pub(crate) fn in_resync(status: &ServerStatus) -> bool {
-    fenced_for_resync(status).is_some() || status.resyncing()
-}
 
 /// Whether the member is synced with a leader, which it needs in order to serve writes. A read-only member has no leader.
 pub(crate) fn has_leader(status: &ServerStatus) -> bool {
     status.synced && status.leader_id.is_some()
 }
 
-/// Whether a member of a migration has left the old ensemble for good. In a *migration*, members observe an old ensemble, and
-/// report that as `following`, until the operator *promotes* them to voters of their own. The promotion gives them a
-/// configuration with a version above 0. The version 0 is only the list of servers with which a member was started.
+/// Whether a member of a migration has left the old ensemble for good. Until its promotion, a member reports `following`. The
+/// promotion gives them a configuration with a version above 0. The version 0 is only the list of servers with which a member was
+/// started.
 pub(crate) fn is_promoted(status: &ServerStatus) -> bool {
-    status.following == Some(false) && status.config_version.0 > 0
+    !status.following && status.config_version.0 > 0
 }
 
 impl Membership {
-    /// The configuration that a member reports. None if the server does not report one.
+    /// The configuration that a member reports. None if it names no voter.
     #[must_use]
     pub fn told(status: &ServerStatus) -> Option<Self> {
         if status.voters.is_empty() {
@@ -60,7 +37,7 @@ impl Membership {
 /// Whether the member's own check found a fault in its present files. A check from before its last resync is about the
 /// old files. To act on it would repeat the resync, and that deletes the quarantine with the old data.
 pub(crate) fn has_faulty_files(status: &ServerStatus) -> bool {
-    let Some(check) = &status.self_check else { return false };
+    let check = &status.self_check;
     if let Some(resync) = &status.resync
         && let Some(checked_ms_ago) = check.checked_ms_ago
         && checked_ms_ago >= resync.decided_ms_ago
@@ -70,29 +47,10 @@ pub(crate) fn has_faulty_files(status: &ServerStatus) -> bool {
     !check.faults.is_empty()
 }
 
-/// The old data that the member retains. An older server reports only its kept histories.
-#[must_use]
-pub fn set_aside(status: &ServerStatus) -> Vec<RetainedDataStatus> {
-    if let Some(retained) = &status.set_aside {
-        return retained.clone();
-    }
-
-    // No leader has these transactions, so each history may be the only copy of a write, and only a person may delete it.
-    let reason = "its leader never had this history";
-    let names = status.kept_histories.iter().flatten();
-    names
-        .map(|name| RetainedDataStatus { name: name.clone(), reason: reason.to_owned(), only_copy: true })
-        .collect()
-}
-
-/// The command that deletes `item` of [`set_aside`] in `pod`. An older server has no admin action for that.
-#[must_use]
-pub fn discard_command(ensemble: &ZkEnsemble, pod: &str, status: &ServerStatus, item: &str) -> String {
+/// The command that deletes the retained data `item` in `pod`.
+pub(crate) fn discard_command(ensemble: &ZkEnsemble, pod: &str, item: &str) -> String {
     // The name comes from a volume, and users paste the command into a shell.
     let is_plain = item.chars().all(|letter| letter.is_ascii_alphanumeric() || "-._/".contains(letter));
     let item = if is_plain { item.to_owned() } else { format!("'{}'", item.replace('\'', r"'\''")) };
-    match status.set_aside {
-        Some(_) => format!("{} discard {} {pod} {item}", ensemble.plugin(), ensemble.name()),
-        None => format!("{} exec {pod} -- rm -r {POD_DATA_DIR}/{item}", ensemble.in_namespace("kubectl")),
-    }
+    format!("{} discard {} {pod} {item}", ensemble.plugin(), ensemble.name())
 }

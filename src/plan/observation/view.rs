@@ -1,31 +1,23 @@
 //! The observed ensemble as the planner sees it: which member leads, and the health of each member.
 //!
-//! A member has *joined* when all of this is true: it is the one leader or follows it, both say that it is synced, its epochs in
-//! memory and on disk are the leader's, it has caught up, and it is not preparing to stop. A member is *counted* if the leader
-//! lists it as synced, whatever the member itself says. A *non-member* is a server that exists and is not in the configuration.
-//!
 //! A server status counts only if the server that answers has the id of the member that was asked.
-//!
-//! The *adapter* is the code that observes the members and calls the planner. The *platform* runs the members: Kubernetes, or the
-//! runner of local processes. A *revision* identifies a template, and the *target* is the one that members should run. A *fenced*
-//! member was told to take no part. In a *resync*, a member replaces its data with the leader's.
-//!
-//! An ensemble has *begun* when its first start is complete. In a *migration*, the members first follow a running *old ensemble*
-//! as observers, and then take over from it.
 
 use std::collections::BTreeSet;
 
 use zk_crd::ZkEnsemble;
-use zk_member_api::{Role, Zxid};
+use zk_member_api::{LogPosition, MemberData, Role, Zxid};
 
+use super::fence::Fence;
 use super::loss::Loss;
 use super::memory_limit::TooSmall;
 use super::observed::{Node, Observed, ObservedMember, Process};
 use super::server_status::{ServerStatus, has_leader, is_promoted};
+use super::too_old::TooOld;
 use super::{stage_progress, upgrade};
 use crate::layout::Names;
 use crate::membership::{MemberId, Membership};
-use crate::template::revision::Revision;
+use crate::planner_memory::Ensemble;
+use crate::revision::Revision;
 use crate::template::transition::TransitionStage;
 
 /// Which member leads, according to the voters of the configuration that answered.
@@ -54,9 +46,10 @@ pub enum MemberHealth {
     Terminating,
     /// It runs and does not answer.
     Silent,
-    /// It answers, but has not joined: see the module's comment.
+    /// It answers, but has not joined.
     NotJoined,
-    /// It has joined.
+    /// It has *joined*: it is the one leader or follows it, both say that it is synced, its epochs in memory and on disk are the
+    /// leader's, it has caught up, and it is not preparing to stop.
     Joined,
 }
 
@@ -88,12 +81,18 @@ pub struct MemberView<'a> {
     pub observed: Option<&'a ObservedMember>,
     /// Its state.
     pub health: MemberHealth,
+    /// What it has on its disk.
+    pub data: MemberData,
+    /// What it is fenced for. None if it is not, or does not answer.
+    pub fence: Option<Fence>,
     /// Transactions that it is behind the leader. None if that is unknown.
     pub lag: Option<i64>,
-    /// Whether it exists at another revision than the target.
+    /// Whether it is *outdated*: it exists at another revision than the target.
     pub outdated: bool,
     /// Its node or its volume, if it has lost one.
     pub loss: Option<Loss<'a>>,
+    /// The version of its server, if that is too old for this operator. Such a member counts as `Silent`.
+    pub too_old: Option<&'a str>,
 }
 
 /// The observed ensemble.
@@ -103,7 +102,7 @@ pub struct EnsembleView<'a> {
     pub membership: Membership,
     /// The names of the members.
     pub names: Names,
-    /// The revision that members should have.
+    /// The *target*: the revision that all members should run.
     pub target: Revision,
     /// The last revision that every member joined with, as the last status recorded it.
     pub completed: Option<Revision>,
@@ -113,29 +112,33 @@ pub struct EnsembleView<'a> {
     pub leadership: Leadership<'a>,
     /// Every member, voters first.
     pub members: Vec<MemberView<'a>>,
-    /// Pods or processes that exist and are not in the configuration: new members, and members that were removed.
+    /// The *non-members*: pods or processes that exist and are not in the configuration: new members, and members that were
+    /// removed.
     pub non_members: Vec<MemberView<'a>>,
     /// Set if the data does not fit into the memory limit of the target revision.
     pub too_small: Option<TooSmall>,
+    /// Set if the members run, or the spec asks for, a server that this operator cannot manage.
+    pub too_old: Option<TooOld>,
 }
 
 impl<'a> EnsembleView<'a> {
     /// Combines `observed` with what `ensemble` asks for.
     #[must_use]
-    pub fn new(ensemble: &ZkEnsemble, observed: &'a Observed) -> Self {
+    pub fn new(ensemble: &Ensemble, observed: &'a Observed) -> Self {
         let membership = committed(ensemble, observed);
         let mut view = Self {
             names: observed.layout.names(ensemble.name()),
             // A change such as that to TLS takes several rollouts, and `stage_progress::next` says which one is due. After an
             // upgrade of the operator, `upgrade::target` keeps the earlier template until it is this ensemble's turn.
             target: upgrade::target(ensemble, observed, stage_progress::next(ensemble, observed)),
-            completed: completed(ensemble),
+            completed: ensemble.memory.rollout.completed.clone(),
             leadership: leadership(&membership, observed),
             too_small: TooSmall::find(ensemble, observed),
             membership,
             members: Vec::new(),
             non_members: Vec::new(),
             joined: BTreeSet::new(),
+            too_old: None,
         };
 
         // The health of each member depends on the leader, and the revisions that have joined depend on that health.
@@ -144,7 +147,15 @@ impl<'a> EnsembleView<'a> {
         let non_members = observed.members.keys().filter(|id| !view.membership.contains(**id));
         view.non_members = non_members.map(|id| view.assess(*id, observed, max_lag)).collect();
         view.joined = view.joined_revisions(ensemble);
+        let has_newer_quorum = view.synced_voters().len() >= view.membership.quorum();
+        view.too_old = TooOld::find(ensemble, observed, has_newer_quorum);
         view
+    }
+
+    /// Why the ensemble is on hold, if it is: see [`TooOld`].
+    pub(crate) fn hold(&self) -> Option<&str> {
+        let too_old = self.too_old.as_ref()?;
+        too_old.holds_ensemble.then_some(too_old.message.as_str())
     }
 
     /// Compares what was observed of `id` with the leader and the target revision.
@@ -171,9 +182,22 @@ impl<'a> EnsembleView<'a> {
 
         let outdated = pod.is_some_and(|pod| pod.revision != self.target);
         // A member that answers, or that the leader counts, works even if Kubernetes says that its node is down.
-        let is_heard = status.is_some() || self.counted(id);
+        let too_old = pod.and_then(|pod| pod.too_old.as_deref());
+        let is_heard = status.is_some() || too_old.is_some() || self.counted(id);
         let loss = Loss::of(id, observed, is_heard);
-        MemberView { id, name: self.names.of(id), voter, observed: pod, health, lag, outdated, loss }
+        MemberView {
+            id,
+            name: self.names.of(id),
+            voter,
+            observed: pod,
+            health,
+            data: status.map_or(MemberData::Unknown, ServerStatus::data),
+            fence: status.and_then(Fence::of),
+            lag,
+            outdated,
+            loss,
+            too_old,
+        }
     }
 
     /// The server status of the leader, if exactly one member leads and is not `Foreign`.
@@ -191,9 +215,8 @@ impl<'a> EnsembleView<'a> {
         self.voters().filter(|member| member.health == MemberHealth::Joined).map(|member| member.id).collect()
     }
 
-    fn joined_revisions(&self, ensemble: &ZkEnsemble) -> BTreeSet<Revision> {
-        let recorded = ensemble.status.iter().flat_map(|status| &status.rollout.joined_revisions);
-        let mut joined: BTreeSet<Revision> = recorded.map(|text| Revision::recorded(text)).collect();
+    fn joined_revisions(&self, ensemble: &Ensemble) -> BTreeSet<Revision> {
+        let mut joined = ensemble.memory.rollout.joined.clone();
 
         for member in &self.members {
             // A member that follows a leader has joined, even if the operator cannot reach that leader.
@@ -211,7 +234,7 @@ impl<'a> EnsembleView<'a> {
         self.members.iter().filter(|member| member.revision() == Some(revision)).count()
     }
 
-    /// Whether more than one member may get the target revision: a member serves with it now, or all members once
+    /// Whether the target is *proven*, so that more than one member may get it: a member serves with it now, or all members once
     /// joined with it.
     #[must_use]
     pub fn proven(&self) -> bool {
@@ -314,7 +337,7 @@ impl<'a> EnsembleView<'a> {
         self.members.iter().chain(&self.non_members)
     }
 
-    /// Whether the leader counts `id` as synced. The answer of `id` itself does not matter.
+    /// Whether the leader *counts* `id`: it lists it as synced. The answer of `id` itself does not matter.
     #[must_use]
     pub fn counted(&self, id: MemberId) -> bool {
         self.leader().is_some_and(|leader| counts(leader, id))
@@ -370,7 +393,7 @@ impl<'a> MemberView<'a> {
         self.observed.is_some_and(|member| member.server_ready)
     }
 
-    /// Whether it has joined and the platform sends it clients.
+    /// Whether it *serves*: it has joined, and the platform sends it clients.
     #[must_use]
     pub fn serves(&self) -> bool {
         self.health == MemberHealth::Joined && self.unready().is_none()
@@ -378,7 +401,7 @@ impl<'a> MemberView<'a> {
 
     /// Why it has not joined. None for a member that has.
     pub(crate) fn why_not_joined(&self) -> Option<&'static str> {
-        let slow = self.server_status().is_some_and(|status| status.disk_slow == Some(true));
+        let slow = self.server_status().is_some_and(|status| status.disk_slow);
         self.health
             .why_not_joined()
             .map(|what| if slow { "its disk is far behind those of the others" } else { what })
@@ -390,8 +413,9 @@ impl<'a> MemberView<'a> {
         Some(self.loss?.describe(ensemble, &self.name))
     }
 
-    /// Whether no node that answers can use its volume: its only node is down (`CutOff`), no node matches its affinity
-    /// (`Stranded`), or its node cannot mount it (`Unmounted`). With `Loss::Node`, another node could use the volume.
+    /// Whether it *lacks its volume*, because no node that answers can use that: its only node is down (`CutOff`), no node
+    /// matches its affinity (`Stranded`), or its node cannot mount it (`Unmounted`). With `Loss::Node`, another node could use
+    /// the volume.
     pub(crate) fn lacks_volume(&self) -> bool {
         matches!(self.loss, Some(Loss::CutOff(_) | Loss::Stranded(_) | Loss::Unmounted(_)))
     }
@@ -430,18 +454,40 @@ impl<'a> MemberView<'a> {
     /// Whether it takes no part on purpose: it is fenced, or replaces its data with the leader's.
     #[must_use]
     pub fn is_fenced_or_resyncing(&self) -> bool {
-        self.server_status().is_some_and(|status| status.fenced || status.resyncing())
+        self.fence.is_some() || self.is_resyncing()
     }
 
-    /// Whether its data cannot be used. Such a member takes no part until it has a copy of the leader's data.
+    /// Whether it is replacing its data with the leader's now.
+    pub(crate) fn is_resyncing(&self) -> bool {
+        self.server_status().is_some_and(ServerStatus::resyncing)
+    }
+
+    /// Whether the operator has fenced it so that it gives up its data.
+    pub(crate) fn is_fenced_for_resync(&self) -> bool {
+        matches!(self.fence, Some(Fence::Resync { .. }))
+    }
+
+    /// Whether its resync is under way, from the fence to the end of the copy.
+    pub(crate) fn in_resync(&self) -> bool {
+        self.is_fenced_for_resync() || self.is_resyncing()
+    }
+
+    /// Whether it can vote with a history of its own.
+    pub(crate) fn can_vote(&self) -> bool {
+        self.data.allows_vote() && self.fence.is_none()
+    }
+
+    /// Its epoch and its last transaction. None if it does not answer, or has no transaction.
+    pub(crate) fn log_end(&self) -> Option<LogPosition> {
+        let status = self.server_status()?;
+        let has_transaction = self.data != MemberData::Blank && status.zxid_logged > Zxid(0);
+        has_transaction.then_some(LogPosition { epoch: status.current_epoch, zxid: status.zxid_logged })
+    }
+
+    /// See [`MemberData::is_unusable`].
     #[must_use]
     pub fn unusable(&self) -> bool {
-        self.server_status().is_some_and(ServerStatus::has_unusable_data)
-    }
-
-    /// Whether it has restored or copied files, and does not vote while other voters are absent.
-    pub(crate) fn waits_with_files(&self) -> bool {
-        self.server_status().is_some_and(ServerStatus::waits_with_files)
+        self.data.is_unusable()
     }
 
     /// The voters for which it says that it waits.
@@ -453,17 +499,21 @@ impl<'a> MemberView<'a> {
     /// Why its data cannot be used. The member's text begins with advice for servers that run without the operator, and the
     /// result omits that advice.
     pub(crate) fn why_unusable(&self) -> Option<&str> {
-        let told = self.server_status().filter(|status| status.has_unusable_data())?.data_error.as_deref()?;
+        if !self.unusable() {
+            return None;
+        }
+        let told = self.server_status()?.data_error.as_deref()?;
         Some(told.split_once("Cause: ").map_or(told, |(_, cause)| cause))
     }
 
-    /// Whether its resync has lasted for at least `seconds`. Its template may keep it from reaching the leader.
+    /// Whether it is *stuck*: its resync has lasted for at least `seconds`, and it is not fenced. Its template may keep it from
+    /// reaching the leader.
     #[must_use]
     pub fn stuck(&self, seconds: i64) -> bool {
         let Some(status) = self.server_status() else { return false };
         let Some(resync) = &status.resync else { return false };
         let has_lasted = i64::try_from(resync.decided_ms_ago / 1000).is_ok_and(|lasted| lasted >= seconds);
-        !status.fenced && status.resyncing() && has_lasted
+        self.fence.is_none() && status.resyncing() && has_lasted
     }
 
     /// The id of another server that answers at the member's address.
@@ -501,11 +551,12 @@ impl<'a> MemberView<'a> {
 
 /// The newest committed configuration. Members report only committed configurations, and versions only grow, so the
 /// highest version counts, whichever member reports it. While no member answers, the recorded configuration is used.
-fn committed(ensemble: &ZkEnsemble, observed: &Observed) -> Membership {
+fn committed(ensemble: &Ensemble, observed: &Observed) -> Membership {
     // The adapter records the configuration outside the status, from the time when the ensemble has begun. `published` is the
     // copy in the last status, which takes the place of that record if a user has deleted it.
     let Some(recorded) = &observed.membership else { return first_members(ensemble, observed) };
-    let published = Membership::published(ensemble).filter(|published| published.version > recorded.version);
+    let published =
+        ensemble.memory.configuration.clone().filter(|published| published.version > recorded.version);
     let recorded = published.unwrap_or_else(|| recorded.clone());
     let answers = observed.members.iter().filter_map(|(id, member)| Membership::told(answer(*id, member)?));
     // A configuration is `plausible` if this operator could have assigned all of its ids. Those of another ensemble rarely pass.
@@ -541,15 +592,6 @@ fn answer(id: MemberId, member: &ObservedMember) -> Option<&ServerStatus> {
     }
 }
 
-/// The last completed revision. A status from before `lastCompleted` existed has `completedAt` instead.
-fn completed(ensemble: &ZkEnsemble) -> Option<Revision> {
-    let rollout = &ensemble.status.as_ref()?.rollout;
-    let revision = rollout.last_completed.as_ref();
-    revision
-        .or_else(|| rollout.completed_at.as_ref().map(|_| &rollout.revision))
-        .map(|text| Revision::recorded(text))
-}
-
 fn leadership<'a>(membership: &Membership, observed: &'a Observed) -> Leadership<'a> {
     let answers = membership.voters.iter().filter_map(|id| answer(*id, observed.members.get(id)?));
     let leaders: Vec<&ServerStatus> = answers.filter(|status| status.leads()).collect();
@@ -559,9 +601,8 @@ fn leadership<'a>(membership: &Membership, observed: &'a Observed) -> Leadership
         many => return Leadership::Many(many.iter().map(|status| status.my_id).collect()),
     };
 
-    // An old server does not report its voters. The operator accepts it as the leader.
     let voters: BTreeSet<MemberId> = leader.voters.iter().copied().collect();
-    if !voters.is_empty() && voters != membership.voters {
+    if voters != membership.voters {
         return Leadership::Foreign(leader.my_id);
     }
     Leadership::One(leader)

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use k8s_openapi::jiff::Timestamp;
-use zk_crd::{RequestKind, RequestState, RequestStatus, ZkEnsemble};
+use zk_crd::{RequestKind, RequestState, RequestStatus};
 
 use super::rollout_state::Rollout;
 use crate::membership::MemberId;
@@ -11,20 +11,20 @@ use crate::observation::consistency::Consistency;
 use crate::observation::history::MemberFault;
 use crate::observation::observed::Observed;
 use crate::observation::view::{EnsembleView, MemberView};
+use crate::planner_memory::Ensemble;
 
 /// The input of every decision in one reconcile.
 #[derive(Clone, Copy)]
 pub(crate) struct ReconcileContext<'a> {
-    /// The resource: what the user wants, and the status of the last reconcile.
-    pub(crate) ensemble: &'a ZkEnsemble,
-    /// What the adapter saw. That is the code around the planner that talks to Kubernetes, or runs local processes.
+    /// The resource: what the user wants, and what the planner remembers.
+    pub(crate) ensemble: &'a Ensemble,
+    /// What the adapter saw.
     pub(crate) observed: &'a Observed,
     /// Who leads, and the health of each member.
     pub(crate) view: &'a EnsembleView<'a>,
     /// Whose data differs.
-    pub(crate) found: &'a Consistency,
-    /// What the rolling restart would do if no other sub-reconciler came first. A *sub-reconciler* plans one kind of work, such
-    /// as scaling or restarts, and they have an order of priority.
+    pub(crate) consistency: &'a Consistency,
+    /// What the rolling restart would do if no other sub-reconciler came first.
     pub(crate) rollout: &'a Rollout,
     pub(crate) now: Timestamp,
 }
@@ -50,7 +50,7 @@ impl<'a> ReconcileContext<'a> {
         self.ensemble.spec.rollout.settle_seconds.into()
     }
 
-    /// Whether the member has been *joined*, which is synced with the leader and caught up, for [`Self::settle_seconds`].
+    /// Whether the member has been joined for [`Self::settle_seconds`].
     pub(crate) fn settled(&self, id: MemberId) -> bool {
         self.observed.history.settled(id, self.settle_seconds(), self.now)
     }
@@ -64,7 +64,7 @@ impl<'a> ReconcileContext<'a> {
     /// when a step needs a quorum with the right data.
     pub(crate) fn healthy_voters(&self) -> BTreeSet<MemberId> {
         let synced = self.view.synced_voters().into_iter();
-        synced.filter(|id| self.settled(*id) && !self.found.divergent.contains(id)).collect()
+        synced.filter(|id| self.settled(*id) && !self.consistency.divergent.contains(id)).collect()
     }
 
     /// The voter that should take over from the leader: among the healthy voters that `fits` accepts and whose disks have
@@ -106,7 +106,7 @@ impl<'a> ReconcileContext<'a> {
 
     /// The row of the request `name`, which a user made by annotation, in the last status, if its value is still `value`.
     pub(crate) fn request(&self, name: RequestKind, value: &str) -> Option<&'a RequestStatus> {
-        let requests = &self.ensemble.status.as_ref()?.requests;
+        let requests = &self.ensemble.memory.requests;
         requests.iter().find(|request| request.name == name && request.value == value)
     }
 }

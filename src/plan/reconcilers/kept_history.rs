@@ -1,7 +1,7 @@
 //! Decides which old data may hold up the replacement of a deleted PVC.
 //!
-//! A member retains old data in directories beside its live data. A *kept history* is such a directory with transactions that its
-//! leader never had. The *rescue* gives a member with a deleted PVC a new one (`deleted_pvcs.rs`), which ends all its old data.
+//! A member retains old data in directories beside its live data. If its PVC was deleted, its rescue (`deleted_pvcs.rs`) ends
+//! all that old data, also a kept history.
 
 use super::context::ReconcileContext;
 use crate::observation::view::MemberView;
@@ -11,7 +11,7 @@ use crate::observation::view::MemberView;
 /// Other old data is the usual trace of an election or a repair, and most members have some after a year. It ends with
 /// the deleted PVC in any case, so the rescue does not wait for it.
 pub(crate) fn kept_history(member: &MemberView<'_>) -> Option<String> {
-    member.server_status()?.kept_histories.as_ref()?.first().cloned()
+    member.server_status()?.kept_histories().next().map(str::to_owned)
 }
 
 /// The kept history that a user must discard before the member gets a new PVC.

@@ -1,14 +1,11 @@
 //! Makes a voter the leader, because a user asked for it. The request ends as soon as the operator sees that voter lead, so it
 //! never works against a later handover.
 //!
-//! If the members have no leader because their data differs, the request also says whose data counts. A member that is *suspected
-//! of divergence* (`doubt` in its status) takes no clients until other members have confirmed its data. `Step::Trust` lets its
-//! data count without them.
-//!
-//! A request is an annotation with a member and a time. In a *handover*, the leader resigns so that a chosen voter wins the next
-//! election. A voter has *settled* if it has been in sync for `spec.rollout.settleSeconds`.
+//! If the members have no leader because their data differs, the request also says whose data counts. `Step::Trust` lets the
+//! data of a suspected member count, although no other member has confirmed it.
 
-use zk_crd::{ConditionExt as _, ConditionType, LEAD, RequestKind, RequestState};
+use zk_crd::{LEAD, RequestKind, RequestState};
+use zk_member_api::MemberData;
 
 use super::context::ReconcileContext;
 use super::gate;
@@ -58,7 +55,7 @@ pub(crate) fn decide(context: &ReconcileContext<'_>) -> ReconcileOutcome {
 fn choose_data(context: &ReconcileContext<'_>, request: &TimedRequest) -> ReconcileOutcome {
     let id = request.member;
     let status = context.view.member(id).and_then(MemberView::server_status);
-    let is_suspected = status.is_some_and(|status| status.doubt.is_some() && status.trusted != Some(true));
+    let is_suspected = status.is_some_and(|status| status.data() == MemberData::Suspected && !status.trusted);
     if !is_suspected {
         return context.closed(id, WHAT, &gate::GateClosed::NoLeader);
     }
@@ -72,11 +69,7 @@ fn choose_data(context: &ReconcileContext<'_>, request: &TimedRequest) -> Reconc
 
 /// A user who asked while the ensemble served did not mean to choose its data.
 fn is_made_in_outage(context: &ReconcileContext<'_>, request: &TimedRequest) -> bool {
-    let available =
-        context.ensemble.status.as_ref().and_then(|status| status.condition(ConditionType::Available));
-    available.is_some_and(|available| {
-        available.holds() == Some(false) && available.last_transition_time.0 <= request.time
-    })
+    context.ensemble.memory.reported.unavailable_since.is_some_and(|since| since <= request.time)
 }
 
 /// The state of a request for the status. None while it is open: it has not ended, is not refused, and its member does not lead.

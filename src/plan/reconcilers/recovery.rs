@@ -1,6 +1,6 @@
 //! Recovers an ensemble in which a majority of the voters lost its data. A user chooses the member whose data to keep.
 //!
-//! A member without data has no *history*, not even an empty one. Such members have no vote, so no member can lead. The operator
+//! A member without data has no history, not even an empty one. Such members have no vote, so no member can lead. The operator
 //! lets some of them vote as if their history were empty, until there is a quorum again. They are always fewer than a quorum, so
 //! a member that elects a leader with them has real data. The longest log wins the election, and the others copy it.
 //!
@@ -15,40 +15,27 @@
 //! # Terms
 //!
 //! - The *survivor* is the member that the user chose. To *begin empty* is to vote as if one's history were empty.
-//! - A *fenced* member was told to take no part. In a *resync*, a member is fenced and then replaces its data with the leader's.
-//! - A member *lacks its volume* if no node that answers can use or mount it. It is *cut off* if the volume is on a node that
-//!   does not answer, where its pod may still run.
 //! - A voter without data is *covered* if another voter has all that it acknowledged. It can then vote without a recovery.
-//! - A member is *unusable* if it runs and reports that its files are damaged or wrong. It *has data* (`has_data`) if it has a
-//!   history, even an empty one, and is neither unusable nor fenced. Such a member votes.
-//! - A member *waits with files* if those are restored or copied, and an absent voter may have later writes. It does not vote, but
-//!   it has not lost its data.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use zk_member_api::Zxid;
+use zk_member_api::{LogPosition, MemberData, Zxid};
 
 use super::context::ReconcileContext;
 use super::outcome::ReconcileOutcome;
-use super::resync::{has_data, is_covered};
+use super::resync::is_covered;
 use super::{requests, vote_bound};
 use crate::membership::MemberId;
 use crate::observation::history::NO_LEADER_GRACE_SECONDS;
 use crate::observation::loss::Loss;
 use crate::observation::observed::Process;
-use crate::observation::server_status::{ServerStatus, fenced_for_resync, in_resync};
 use crate::observation::view::{Leadership, MemberHealth, MemberView};
 use crate::step::Step;
 use crate::template::objects::{CONFIG_DIR, CONTAINER};
 
 /// Seconds for which DNS may keep the address of a deleted pod, as on GKE and AKS.
 const DNS_SECONDS: i64 = 30;
-
-/// Epoch and last transaction of a member. None if it has no history, or an empty one.
-fn history(status: &ServerStatus) -> Option<(i64, Zxid)> {
-    (!status.no_history && status.zxid_logged > Zxid(0)).then_some((status.current_epoch, status.zxid_logged))
-}
 
 /// Lets the next member begin without data, if a user asked for a recovery and it is safe.
 pub(crate) fn decide(context: &ReconcileContext<'_>) -> ReconcileOutcome {
@@ -88,27 +75,26 @@ fn recover(context: &ReconcileContext<'_>, survivor: MemberId) -> Result<Reconci
 fn check_survivor(voters: &[&MemberView<'_>], id: MemberId) -> Result<(), String> {
     let survivor = voters.iter().find(|member| member.id == id);
     let survivor = survivor.ok_or_else(|| format!("member {id} is no voter of this ensemble"))?;
-    let status = survivor.server_status().ok_or_else(|| format!("{survivor} does not answer"))?;
-    let log_end = history(status).ok_or_else(|| format!("{survivor} has no data either"))?;
+    survivor.server_status().ok_or_else(|| format!("{survivor} does not answer"))?;
+    let log_end = survivor.log_end().ok_or_else(|| format!("{survivor} has no data either"))?;
 
     if let Some(newer) = voters.iter().find(|member| lasting_history(member) > Some(log_end)) {
         return Err(format!("{newer} has newer data than {survivor}: name that one"));
     }
-    if status.fenced || survivor.unusable() {
+    if survivor.fence.is_some() || survivor.unusable() {
         return Err(format!("{survivor} is fenced"));
     }
     Ok(())
 }
 
-/// The member's [`history`], unless it is about to discard that. Such data does not count, however new it is.
-fn lasting_history(member: &MemberView<'_>) -> Option<(i64, Zxid)> {
-    let status = member.server_status()?;
-    if in_resync(status) { None } else { history(status) }
+/// The member's [`MemberView::log_end`], unless it is about to discard that. Such data does not count, however new it is.
+fn lasting_history(member: &MemberView<'_>) -> Option<LogPosition> {
+    if member.in_resync() { None } else { member.log_end() }
 }
 
 /// Whether the member votes and has at least one transaction.
 fn is_candidate(member: &MemberView<'_>) -> bool {
-    member.server_status().is_some_and(|status| has_data(status) && history(status).is_some())
+    member.can_vote() && member.log_end().is_some()
 }
 
 /// A recovery gives up writes, so it must be clear that no election can succeed without it.
@@ -137,7 +123,7 @@ fn check_majority_is_lost(context: &ReconcileContext<'_>, voters: &[&MemberView<
 }
 
 fn has_certainly_no_data(context: &ReconcileContext<'_>, member: &MemberView<'_>) -> bool {
-    let is_empty = member.server_status().is_some_and(|status| status.no_history && !in_resync(status));
+    let is_empty = member.data == MemberData::Blank && !member.in_resync();
     // A PVC without capacity has never had a volume.
     let has_unbound_pvc = context.observed.volumes.get(&member.id).is_some_and(|volume| volume.capacity == 0);
     member.lacks_volume() || is_empty || has_unbound_pvc
@@ -150,7 +136,8 @@ fn new_volumes(context: &ReconcileContext<'_>, voters: &[&MemberView<'_>]) -> Ve
     let mut steps: Vec<Step> = cut_off.filter_map(|member| new_volume(context, member)).collect();
 
     // Until a leader serves, any other lost volume may still be the better copy. So only as many go as a quorum needs.
-    let available = voters.iter().filter(|member| !member.lacks_volume() && !awaits_resync(member)).count();
+    let available =
+        voters.iter().filter(|member| !member.lacks_volume() && !member.is_fenced_for_resync()).count();
     if steps.is_empty() && available < context.view.membership.quorum() {
         steps.extend(voters.iter().find_map(|member| new_volume(context, member)));
     }
@@ -170,14 +157,14 @@ fn may_reach_old_quorum(context: &ReconcileContext<'_>, voters: &[&MemberView<'_
 /// Whether the voter may have been given a new volume, so that an earlier pod may still run on the old one. A voter that shows
 /// old data, or whose volume fails to mount, still has its volume, so its earlier pod has ended.
 fn has_left_its_volume(member: &MemberView<'_>) -> bool {
-    match member.server_status() {
-        Some(status) => history(status).is_none() && !member.unusable() && !in_resync(status),
-        None => !matches!(member.loss, Some(Loss::Unmounted(_))),
+    if member.data == MemberData::Unknown {
+        return !matches!(member.loss, Some(Loss::Unmounted(_)));
     }
+    member.log_end().is_none() && !member.unusable() && !member.in_resync()
 }
 
 fn earlier_pod_may_run(context: &ReconcileContext<'_>, member: &MemberView<'_>) -> bool {
-    let mut lost_pods = context.ensemble.status.iter().flat_map(|status| &status.lost_pods);
+    let mut lost_pods = context.ensemble.memory.lost_pods.iter();
     // `lost_pods` are those that were deleted on nodes that did not answer. One may run unless its node is declared to be off.
     if lost_pods.any(|pod| pod.member == member.id.0) {
         return vote_bound::may_run_twice(context, member);
@@ -197,11 +184,6 @@ fn dns_may_be_stale(context: &ReconcileContext<'_>, member: &MemberView<'_>) -> 
     created_at.is_none_or(|created_at| context.now.duration_since(created_at).as_secs() <= DNS_SECONDS)
 }
 
-/// Whether the member was fenced to give up its data. It gets no vote before there is a leader.
-fn awaits_resync(member: &MemberView<'_>) -> bool {
-    member.server_status().and_then(fenced_for_resync).is_some()
-}
-
 const REASON: &str = "a majority lost its data, and a user chose the member whose data to keep";
 
 fn new_volume(context: &ReconcileContext<'_>, member: &MemberView<'_>) -> Option<Step> {
@@ -212,15 +194,15 @@ fn new_volume(context: &ReconcileContext<'_>, member: &MemberView<'_>) -> Option
     Some(Step::Replace { member: member.id, uid: member.observed?.uid.clone(), reason: REASON.to_owned() })
 }
 
-/// Lets one more voter that waits with files vote with them. The user has given up what only the absent voters have.
+/// Lets one more voter with unverified files vote with them. The user has given up what only the absent voters have.
 fn end_wait(context: &ReconcileContext<'_>, voters: &[&MemberView<'_>], survivor: MemberId) -> Option<Step> {
     // The survivor comes first, or the others could elect a leader without its data.
     let next = voters
         .iter()
-        .filter(|member| member.waits_with_files())
+        .filter(|member| member.data == MemberData::Unverified)
         .min_by_key(|member| member.id != survivor)?;
 
-    let votes = voters.iter().filter(|member| member.server_status().is_some_and(has_data)).count();
+    let votes = voters.iter().filter(|member| member.can_vote()).count();
     if next.id != survivor && votes >= context.view.membership.quorum() {
         return None;
     }
@@ -237,7 +219,7 @@ fn begin_empty(
     survivor: MemberId,
 ) -> Result<ReconcileOutcome, String> {
     let quorum = context.view.membership.quorum();
-    let votes = voters.iter().filter(|member| member.server_status().is_some_and(has_data)).count();
+    let votes = voters.iter().filter(|member| member.can_vote()).count();
     if votes >= quorum {
         return Ok(ReconcileOutcome::InProgress(format!("{} is about to lead", context.pod(survivor))));
     }
@@ -247,10 +229,7 @@ fn begin_empty(
     let empty = begun_empty(context);
     let next = voters
         .iter()
-        .filter(|member| {
-            member.unusable()
-                || member.server_status().is_some_and(|status| status.no_history && !status.fenced)
-        })
+        .filter(|member| member.unusable() || (member.data == MemberData::Blank && member.fence.is_none()))
         .min_by_key(|member| {
             (!empty.contains(&member.id), member.unusable() || member.is_fenced_or_resyncing())
         });
@@ -292,12 +271,19 @@ fn why_no_empty_voter(context: &ReconcileContext<'_>, voters: &[&MemberView<'_>]
 
 /// Voters that vote with an empty history since there last was a leader, according to their answers or the last status.
 fn begun_empty(context: &ReconcileContext<'_>) -> BTreeSet<MemberId> {
-    let recorded = context.ensemble.status.iter().flat_map(|status| &status.begun_empty);
-    let mut ids: BTreeSet<MemberId> = recorded.copied().map(MemberId).collect();
+    let mut ids = context.ensemble.memory.begun_empty.clone();
 
     for member in context.view.voters() {
-        let Some(status) = member.server_status() else { continue };
-        if !member.unusable() && !status.no_history && history(status).is_none() {
+        let may_vote_empty = match member.data {
+            MemberData::Loading | MemberData::Empty => true,
+            MemberData::Suspected | MemberData::Unverified => member.log_end().is_none(),
+            MemberData::Unknown
+            | MemberData::Blank
+            | MemberData::Intact
+            | MemberData::Damaged
+            | MemberData::Diverged => false,
+        };
+        if may_vote_empty {
             ids.insert(member.id);
         }
     }
@@ -306,22 +292,21 @@ fn begun_empty(context: &ReconcileContext<'_>) -> BTreeSet<MemberId> {
 
 /// The voters that the status records as having begun empty, after `steps`. Such a voter may stop answering, and must still count
 /// against the limit in `begin_empty`. A leader ends the recovery, and with it the record.
-pub(crate) fn remember(context: &ReconcileContext<'_>, steps: &[Step]) -> Vec<u64> {
+pub(crate) fn remember(context: &ReconcileContext<'_>, steps: &[Step]) -> BTreeSet<MemberId> {
     if context.view.leader().is_some() || context.observed.membership.is_none() {
-        return Vec::new();
+        return BTreeSet::new();
     }
-    let remembered = context.ensemble.status.iter().flat_map(|status| status.begun_empty.iter().copied());
     let told = steps.iter().filter_map(|step| match step {
-        Step::Initialize { member, .. } => Some(member.0),
+        Step::Initialize { member, .. } => Some(*member),
         _ => None,
     });
-    remembered.chain(told).collect::<BTreeSet<u64>>().into_iter().collect()
+    context.ensemble.memory.begun_empty.iter().copied().chain(told).collect()
 }
 
 /// The voters whose lost volumes a user has given up with a recovery, and that have no new one yet. `replace.rs` gives them one
 /// when there is a leader.
-pub(crate) fn given_up(context: &ReconcileContext<'_>) -> Vec<u64> {
-    let lost = context.view.voters().filter(|member| member.lacks_volume()).map(|member| member.id.0);
+pub(crate) fn given_up(context: &ReconcileContext<'_>) -> BTreeSet<MemberId> {
+    let lost = context.view.voters().filter(|member| member.lacks_volume()).map(|member| member.id);
     let is_requested = requests::survivor(context.ensemble, context.observed, context.now).is_some();
     if is_requested && context.view.leader().is_none() {
         return lost.collect();
@@ -329,13 +314,11 @@ pub(crate) fn given_up(context: &ReconcileContext<'_>) -> Vec<u64> {
 
     // A request that expired or was withdrawn gives up nothing. One that was carried out (`is_recovered`) still counts.
     if !is_requested && !requests::is_recovered(context.ensemble) {
-        return Vec::new();
+        return BTreeSet::new();
     }
 
     // A volume that is lost after the recovery is not part of it.
-    let recorded =
-        context.ensemble.status.as_ref().map(|status| status.given_up.as_slice()).unwrap_or_default();
-    lost.filter(|id| recorded.contains(id)).collect()
+    lost.filter(|id| context.ensemble.memory.given_up.contains(id)).collect()
 }
 
 /// The voters that have lost their data, if the others are no quorum.
@@ -349,8 +332,7 @@ pub(crate) fn lost_majority(context: &ReconcileContext<'_>) -> Option<Vec<Member
 
 /// A voter without data can still vote if another voter has all that it acknowledged.
 fn has_lost_its_vote(context: &ReconcileContext<'_>, member: &MemberView<'_>) -> bool {
-    let is_empty = member.server_status().is_some_and(|status| status.no_history);
-    let lacks_data = is_empty || member.unusable() || awaits_resync(member);
+    let lacks_data = member.data == MemberData::Blank || member.unusable() || member.is_fenced_for_resync();
     member.lacks_volume() || (lacks_data && !is_covered(context, member))
 }
 
@@ -370,7 +352,8 @@ pub(crate) struct VoteWait<'a> {
 impl<'a> VoteWait<'a> {
     pub(crate) fn find(context: &ReconcileContext<'a>) -> Option<Self> {
         let view = context.view;
-        let has_some_data = view.voters().any(|member| is_candidate(member) || member.waits_with_files());
+        let has_some_data =
+            view.voters().any(|member| is_candidate(member) || member.data == MemberData::Unverified);
         if context.observed.membership.is_none() || !has_some_data {
             return None;
         }
@@ -380,14 +363,14 @@ impl<'a> VoteWait<'a> {
         let mut votes = 0;
         let mut waiting = Vec::new();
         for member in view.voters() {
-            let Some(status) = member.server_status() else {
+            if member.data == MemberData::Unknown {
                 absent.push(member.id);
                 continue;
-            };
+            }
 
-            let is_empty = status.no_history && !status.fenced && !member.unusable();
-            let withholds_vote = is_empty || member.waits_with_files();
-            if has_data(status) || (withholds_vote && is_covered(context, member)) {
+            let is_empty = member.data == MemberData::Blank && member.fence.is_none();
+            let withholds_vote = is_empty || member.data == MemberData::Unverified;
+            if member.can_vote() || (withholds_vote && is_covered(context, member)) {
                 votes += 1;
             } else if withholds_vote {
                 waiting.push(member);
@@ -429,7 +412,7 @@ impl<'a> VoteWait<'a> {
 
         // The operator also counts a hibernation as time without a leader. So the members' own count must agree.
         let has_waited = |member: &&MemberView<'_>| {
-            let absence = member.server_status().and_then(|status| status.absences.as_ref()?.last());
+            let absence = member.server_status().and_then(|status| status.absences.last());
             absence
                 .is_some_and(|absence| absence.lasted_ms() / 1000 >= NO_LEADER_GRACE_SECONDS.unsigned_abs())
         };
@@ -475,7 +458,7 @@ pub(crate) fn newest(context: &ReconcileContext<'_>) -> Option<MemberId> {
 
 /// Whether the backups have a transaction that the voter with the newest data lacks.
 pub(crate) fn backups_are_newer(context: &ReconcileContext<'_>) -> bool {
-    let backup = context.ensemble.status.as_ref().and_then(|status| status.backup.as_ref());
+    let backup = context.ensemble.memory.backup.as_ref();
     let backed_up = backup.and_then(|backup| backup.last_zxid.as_ref()?.parse::<Zxid>().ok());
     let newest = newest(context).and_then(|id| context.view.member(id)?.server_status());
     newest.is_some_and(|status| backed_up > Some(status.zxid_logged))

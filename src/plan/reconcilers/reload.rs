@@ -1,16 +1,9 @@
 //! Decides whether a change of settings reaches the members without a rollout.
 //!
-//! Members can *reload* some settings of `spec.config` while they run, such as `maxClientCnxns`.
+//! Members can *reload* some settings of `spec.config` while they run, such as `maxClientCnxns`. Each revision has its own
+//! `zoo.cfg`.
 //!
 //! # Terms
-//!
-//! - The *template* is all that members are started with: the image, the settings, the resources and so on. A *revision* is a
-//!   hash of it, and each revision has its own `zoo.cfg`.
-//! - The *target* is the revision that all members should run. A member with another one is *outdated*, and a rollout restarts
-//!   it. `view.completed` is the last revision whose rollout was complete, according to the previous status.
-//! - A `Release` is the part of the template that comes from the operator's version, such as the probes and the default image.
-//! - A `TransitionStage` says how far a template is in switching quorum TLS or secret session passwords on or off. Each takes
-//!   several rollouts.
 //! - The *base* of a revision is the string `REVISION/HASH`, where `HASH` covers the template without the reloadable settings.
 //! - The *hint* is the base that the status holds in `status.rollout.lastCompletedBase`. It is that of the last completed
 //!   revision, and is there only if the members of that revision can reload.
@@ -32,14 +25,15 @@ use zk_crd::{ConfigKey, ZkEnsemble};
 use zk_member_api::ReloadStatus;
 
 use crate::observation::view::{EnsembleView, MemberView};
+use crate::planner_memory::Ensemble;
 use crate::template::release::Release;
 use crate::template::reloaded::Reloaded;
 use crate::template::transition::TransitionStage;
 use crate::template::zoo_cfg::reloaded;
 
-/// The member's report, if it reloads each key that the operator expects.
+/// The member's report, if it reloads each key that the operator expects. The server of an earlier release may not.
 fn report<'a>(member: &MemberView<'a>) -> Option<&'a ReloadStatus> {
-    let report = member.server_status()?.reload.as_ref()?;
+    let report = &member.server_status()?.reload;
     ConfigKey::reloaded().all(|key| report.settings.contains_key(key)).then_some(report)
 }
 
@@ -68,7 +62,7 @@ pub(crate) fn settings(ensemble: &ZkEnsemble, view: &EnsembleView<'_>) -> Reload
 /// The parameter `completed` is set if this reconcile finds the rollout to the target complete, and is then the release of the
 /// target. The hint is for the target in that case, and otherwise for the revision `view.completed` from the previous status.
 pub(crate) fn base(
-    ensemble: &ZkEnsemble,
+    ensemble: &Ensemble,
     view: &EnsembleView<'_>,
     completed: Option<&Release>,
 ) -> Option<String> {
@@ -93,8 +87,8 @@ pub(crate) fn base(
     if view.completed.as_ref() == Some(revision) { hint(ensemble).cloned() } else { None }
 }
 
-fn hint(ensemble: &ZkEnsemble) -> Option<&String> {
-    ensemble.status.as_ref()?.rollout.last_completed_base.as_ref()
+fn hint(ensemble: &Ensemble) -> Option<&String> {
+    ensemble.memory.rollout.completed_base.as_ref()
 }
 
 /// A message about the members that have yet to reload the wanted settings.
@@ -105,7 +99,7 @@ fn hint(ensemble: &ZkEnsemble) -> Option<&String> {
 ///
 /// The message also names the first member that refuses its file, even if that one has the wanted settings. Unlike in
 /// `refuses`, this only informs the user and decides nothing.
-pub(crate) fn pending(ensemble: &ZkEnsemble, view: &EnsembleView<'_>) -> Option<String> {
+pub(crate) fn pending(ensemble: &Ensemble, view: &EnsembleView<'_>) -> Option<String> {
     let wanted = reloaded(ensemble);
     let ids = view.ids(|member| match report(member) {
         Some(report) => in_force(report) != wanted,

@@ -6,14 +6,11 @@
 //! volume is on a node that does not answer, the old pod may still run. Then the operator acts only because a user has given that
 //! volume up.
 //!
-//! A user's *request*, an annotation, is about the failure that the user saw. So it expires, and a refusal is final: neither may
+//! A user's request, an annotation, is about the failure that the user saw. So it expires, and a refusal is final: neither may
 //! delete the volume at a later failure.
-//!
-//! A member *lacks its volume* if no node that answers can use or mount it. A *recovery* goes on with the data of one member
-//! after a majority has lost its own (`recovery.rs`).
 
 use zk_crd::{REPLACE, RequestKind, RequestState};
-use zk_member_api::HistoryPresence;
+use zk_member_api::MemberData;
 
 use super::context::ReconcileContext;
 use super::outcome::ReconcileOutcome;
@@ -64,7 +61,7 @@ fn overdue(context: &ReconcileContext<'_>) -> ReconcileOutcome {
     if context.view.leader().is_some()
         && let Some(id) = recovery::given_up(context).first()
     {
-        return begin(context, MemberId(*id), "a recovery gave up its volume");
+        return begin(context, *id, "a recovery gave up its volume");
     }
 
     let Some(limit) = context.ensemble.spec.replace_after_seconds() else { return ReconcileOutcome::Idle };
@@ -115,11 +112,14 @@ fn refusal(context: &ReconcileContext<'_>, request: &requests::TimedRequest) -> 
         return Some(format!("there is no member {id}"));
     };
 
-    // `Open` means that the member has yet to read its disk, and `unusable` that it has found damaged or wrong data there.
-    // `counted` means that the leader counts it as synced, even if it does not answer the operator.
-    let has_read_its_data =
-        member.server_status().is_some_and(|status| status.past() != HistoryPresence::Open)
-            && !member.unusable();
+    let has_read_its_data = match member.data {
+        MemberData::Blank
+        | MemberData::Empty
+        | MemberData::Intact
+        | MemberData::Suspected
+        | MemberData::Unverified => true,
+        MemberData::Unknown | MemberData::Loading | MemberData::Damaged | MemberData::Diverged => false,
+    };
     let takes_part =
         member.observed.is_some_and(|pod| pod.process == Process::Running) && context.view.counted(id);
     if has_read_its_data || takes_part {

@@ -1,19 +1,14 @@
 //! Keeps disks from filling up: members purge old files, volumes grow, and a leader with a full disk hands over.
 //!
-//! A *gate* is a check in `gate.rs` that the ensemble can afford a step. Volumes grow without one, because a full disk may be the
-//! reason why a member is down.
+//! Volumes grow without a gate, because a full disk may be the reason why a member is down.
 //!
 //! A member's *reading* is what it reports about the size and use of its disk. It is *short of disk* if that disk is full or
-//! nearly so. A volume *grows* while it has fewer bytes than its PVC requests. The *platform* is Kubernetes here, because local
+//! nearly so. A volume *grows* while it has fewer bytes than its PVC requests. The platform is Kubernetes here, because local
 //! processes have no volumes.
-//!
-//! A *reconcile* is one pass of the operator. The ensemble has *begun* once it has a configuration (`observed.membership`). A
-//! *rollout* restarts the members that are *outdated*, which means that they lack the present template. A member is *fenced or
-//! resyncing* if it was told to take no part, or replaces its data with the leader's.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use zk_crd::{FileSystemStatus, MemberStatus, Phase, Quantity, VolumesStatus, in_words};
+use zk_crd::{FileSystemStatus, Phase, Quantity, VolumesStatus, in_words};
 use zk_member_api::DiskState;
 
 use super::context::ReconcileContext;
@@ -44,14 +39,9 @@ pub(crate) fn maintenance(context: &ReconcileContext<'_>) -> Vec<Step> {
     grow.chain(context.view.all().filter_map(|member| purge(context, member))).collect()
 }
 
-/// The member's row of the last status.
-fn row<'a>(context: &ReconcileContext<'a>, id: MemberId) -> Option<&'a MemberStatus> {
-    context.ensemble.status.as_ref()?.members.iter().find(|row| row.id == id.0)
-}
-
 fn purge(context: &ReconcileContext<'_>, member: &MemberView<'_>) -> Option<Step> {
-    let last = row(context, member.id).and_then(|row| row.purged_at.as_ref());
-    let is_due = last.is_none_or(|last| context.now.duration_since(last.0).as_secs() >= PURGE_SECONDS);
+    let last = context.ensemble.memory.member(member.id).purged_at;
+    let is_due = last.is_none_or(|last| context.now.duration_since(last).as_secs() >= PURGE_SECONDS);
     if !member.is_short_of_disk() || !is_due {
         return None;
     }
@@ -71,8 +61,8 @@ pub(crate) fn file_system(
     member: &MemberView<'_>,
 ) -> Option<FileSystemStatus> {
     let volume = context.observed.volumes.get(&member.id).filter(|volume| volume.capacity > 0)?;
-    let told = member.server_status().and_then(|status| status.disk_total_bytes);
-    Some(match (row(context, member.id).and_then(|row| row.file_system), told) {
+    let told = member.server_status().map(|status| status.disk_total_bytes);
+    Some(match (context.ensemble.memory.member(member.id).file_system, told) {
         (Some(before), Some(bytes)) if bytes != before.bytes => {
             // A file system grows before its PVC shows the new capacity.
             let volume_bytes = if bytes > volume.capacity { volume.requested } else { volume.capacity };
@@ -87,7 +77,7 @@ pub(crate) fn file_system(
 fn used_percent(context: &ReconcileContext<'_>, id: MemberId) -> Option<u64> {
     let member = context.view.member_or_non_member(id)?;
     let reported = member.server_status().and_then(ServerStatus::disk_used_percent);
-    let percent = reported.or_else(|| row(context, id)?.disk.as_ref()?.strip_suffix('%')?.parse().ok())?;
+    let percent = reported.or(context.ensemble.memory.member(id).disk_percent)?;
 
     // The last reading may be from before the volume grew: 90 % of 10 GiB are 45 % of 20 GiB.
     let bytes_at_reading = file_system(context, member)?.volume_bytes;
@@ -210,7 +200,7 @@ fn is_late(context: &ReconcileContext<'_>, id: MemberId, disk: Disk, volume: &Vo
 /// which one that is. Both volumes remain if they have the same size, or if neither is large enough. Without a reading, the
 /// smaller one counts.
 fn measured<'a>(context: &ReconcileContext<'a>, member: &MemberView<'_>) -> Vec<(Disk, &'a Volume)> {
-    let size = member.server_status().and_then(|status| status.disk_total_bytes).unwrap_or_default();
+    let size = member.server_status().map(|status| status.disk_total_bytes).unwrap_or_default();
     let all = [(Disk::Data, &context.observed.volumes), (Disk::Log, &context.observed.log_volumes)];
     let mut own: Vec<_> =
         all.into_iter().filter_map(|(disk, all)| Some((disk, all.get(&member.id)?))).collect();
@@ -303,8 +293,8 @@ fn rollout_allows(context: &ReconcileContext<'_>, member: &MemberView<'_>) -> bo
     }
 
     // An unfinished rollout orders the restarts itself, unless only a nearly full disk holds it up (`waits_for_disk`). The
-    // restart would give an outdated member the new template. An *orphan*, a member that an earlier template broke, tries that
-    // first, so that a second bad template breaks no further member.
+    // restart would give an outdated member the new template. An orphan tries that first, so that a second bad template breaks no
+    // further member.
     let would_precede_orphan = member.outdated && context.view.has_orphans();
     context.rollout.waits_for_disk && member.is_short_of_disk() && !would_precede_orphan
 }

@@ -9,11 +9,11 @@
 //! fails. If the ensemble then loses its leader, the operator gives the bound to A, which then votes for any candidate of the
 //! election whose log reaches the bound.
 //!
-//! A bound holds for one process. A process that has no data and has begun no *resync*, in which it would discard its data for
-//! the leader's, has never had any, so it has acknowledged nothing itself. An earlier process in the same pod may have.
+//! A bound holds for one process. A process that has no data and has begun no resync has never had any, so it has acknowledged
+//! nothing itself. An earlier process in the same pod may have.
 
 use zk_crd::VoteBound;
-use zk_member_api::LogPosition;
+use zk_member_api::{LogPosition, MemberData};
 
 use super::context::ReconcileContext;
 use super::outcome::ReconcileOutcome;
@@ -39,10 +39,8 @@ pub(crate) fn decide(context: &ReconcileContext<'_>) -> ReconcileOutcome {
 /// The recorded bound of an empty voter, unless the member already has one that is as low (`promised` in its status).
 pub(crate) fn unsent(context: &ReconcileContext<'_>, member: &MemberView<'_>) -> Option<LogPosition> {
     let status = member.server_status()?;
-    // A server that does not report this field is too old to accept a bound.
-    let knows_bounds = status.zxid_appended.is_some();
-    // A `fenced` member was told to take no part, so it would not vote with a bound either.
-    if !knows_bounds || !has_new_volume(status) || status.fenced {
+    // A fenced member would not vote with a bound either.
+    if !has_new_volume(status) || member.fence.is_some() {
         return None;
     }
 
@@ -74,15 +72,15 @@ pub(super) fn has_outlived_earlier_pods(context: &ReconcileContext<'_>, member: 
     recorded(context, member).is_some()
 }
 
-/// Whether the process has never had data. With a `data_error`, it has files that it cannot use.
+/// Whether the process has never had data.
 fn has_new_volume(status: &ServerStatus) -> bool {
-    status.no_history && status.resync.is_none() && status.data_error.is_none()
+    status.data() == MemberData::Blank && status.resync.is_none()
 }
 
 /// The bound in the last status, if it is for the present process of the member.
 fn recorded<'a>(context: &ReconcileContext<'a>, member: &MemberView<'_>) -> Option<&'a VoteBound> {
     let pod = member.observed?;
-    let bounds = &context.ensemble.status.as_ref()?.vote_bounds;
+    let bounds = &context.ensemble.memory.vote_bounds;
     bounds
         .iter()
         .find(|bound| bound.member == member.id.0 && bound.uid == pod.uid && bound.restarts == pod.restarts)
@@ -103,13 +101,13 @@ fn leaders_log_end(context: &ReconcileContext<'_>, member: &MemberView<'_>) -> O
         restarts: pod.restarts,
         epoch: leader.current_epoch,
         // A follower can acknowledge a transaction before the leader's own disk has it.
-        zxid: leader.zxid_appended?.to_string(),
+        zxid: leader.zxid_appended.to_string(),
     })
 }
 
 /// Whether an earlier pod of the member is on a node that does not answer. That pod may still acknowledge transactions.
 /// It has ended for certain only if a user or the cloud has declared its node to be off (`nodes_off`).
 pub(super) fn may_run_twice(context: &ReconcileContext<'_>, member: &MemberView<'_>) -> bool {
-    let mut lost_pods = context.ensemble.status.iter().flat_map(|status| &status.lost_pods);
+    let mut lost_pods = context.ensemble.memory.lost_pods.iter();
     lost_pods.any(|pod| pod.member == member.id.0 && !context.observed.nodes_off.contains(&pod.node))
 }

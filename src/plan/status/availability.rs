@@ -3,10 +3,9 @@
 //! A member that does not answer the operator may still serve clients. Where the answer depends on such members, `Available` is
 //! unknown.
 //!
-//! A member is *unreachable* if it does not answer the operator although Kubernetes reports its server as ready. The leader
-//! *counts* the members that it lists as synced. A member's `absences` are the last periods in which it had no leader.
-//! A member is `unready` if Kubernetes sends it no clients, for example because a sidecar is not ready. The first argument of
-//! `Verdict::new` is the value of the condition.
+//! A member is *unreachable* if it does not answer the operator although Kubernetes reports its server as ready. A member's
+//! `absences` are the last periods in which it had no leader. A member is `unready` if Kubernetes sends it no clients, for
+//! example because a sidecar is not ready. The first argument of `Verdict::new` is the value of the condition.
 
 use zk_crd::Reason;
 
@@ -76,10 +75,15 @@ fn without_leader(context: &ReconcileContext<'_>) -> Verdict {
         member.server_status().is_some_and(|server| server.synced && server.leader_id.is_some())
     });
     let possible_quorum = followers.chain(view.unreachable()).filter(|member| member.voter).count();
-    if 2 * possible_quorum >= view.membership.voters.len()
-        && let Some(fault) = unreachable(view)
-    {
-        return Verdict::unknown(fault.reason, fault.message);
+    if 2 * possible_quorum >= view.membership.voters.len() {
+        if let Some(too_old) = &view.too_old
+            && view.all().any(|member| member.too_old.is_some())
+        {
+            return Verdict::unknown(Reason::ServerTooOld, &too_old.message);
+        }
+        if let Some(fault) = unreachable(view) {
+            return Verdict::unknown(fault.reason, fault.message);
+        }
     }
 
     // There is advice if so many voters have lost their data, or wait for absent ones, that the others are no quorum.
@@ -102,7 +106,7 @@ pub(super) fn is_electing(view: &EnsembleView<'_>) -> bool {
 }
 
 fn has_just_lost_leader(member: &MemberView<'_>) -> bool {
-    let last_absence = member.server_status().and_then(|server| server.absences.as_ref()?.last());
+    let last_absence = member.server_status().and_then(|server| server.absences.last());
     // `leader` is the one that the member lost. It is None for the absence after a start, when the member had no clients to keep.
     // `ms_ago` counts from the start of the absence, which may be over.
     last_absence.is_some_and(|absence| absence.leader.is_some() && absence.ms_ago < ELECTION_GRACE_MS)
@@ -119,7 +123,9 @@ pub(super) fn unready(view: &EnsembleView<'_>) -> Option<Fault> {
 
 /// The members that the operator cannot reach, and what to check.
 pub(super) fn unreachable(view: &EnsembleView<'_>) -> Option<Fault> {
-    let pods = view.names.list(view.unreachable().map(|member| member.id));
+    // A server that is too old has answered, so the network is not at fault.
+    let silent = view.unreachable().filter(|member| member.too_old.is_none());
+    let pods = view.names.list(silent.map(|member| member.id));
     if pods.is_empty() {
         return None;
     }

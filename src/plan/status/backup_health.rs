@@ -1,15 +1,13 @@
 //! Turns the report of the backup agent into `status.backup` and the condition `BackupHealthy`.
 //!
-//! The *agent* is a pod that keeps copying the ensemble's transactions to the *store*, such as an S3 bucket. Each round of that
-//! is a *copy*. The *range* is the span of time to which the ensemble can be restored, from the first to the last recoverability
-//! point. A *gap* says why the range begins later than the retention policy asks for. A report is `settled` once the agent knows
-//! the range.
+//! The agent keeps copying the ensemble's transactions to the *store*, such as an S3 bucket. Each round of that is a *copy*. The
+//! *range* is the span of time to which the ensemble can be restored, from the first to the last recoverability point. A *gap*
+//! says why the range begins later than the retention policy asks for. A report is `settled` once the agent knows the range.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
-use zk_crd::{BackupSpec, BackupStatus, ConditionType, Reason, ZkEnsembleStatus};
+use zk_crd::{BackupSpec, BackupStatus, Reason};
 
-use super::adapter;
 use super::finding::{Fault, Verdict};
 use crate::agent::AgentReport;
 
@@ -76,7 +74,7 @@ fn unreported_gap(spec: &BackupSpec, before: &BackupStatus, found: &BackupStatus
     }
 
     let is_empty = found.last_zxid.is_none();
-    // A status without `format` is from an agent that wrote format 1 of the backups. Its range had the times of the agent's
+    // A stored status without `format` is about backups of format 1. Its range has the times of the agent's
     // clock, so the two starts cannot be compared.
     let has_shrunk =
         before.format.is_some() && new_start > old_start && !retention_explains_start(spec, found);
@@ -96,25 +94,12 @@ fn retention_explains_start(spec: &BackupSpec, found: &BackupStatus) -> bool {
     first.0.as_second() <= last.0.as_second() - window.as_secs().cast_signed() + SLACK_SECONDS
 }
 
-/// Sets the condition `BackupHealthy`, and lists the problem if there is one. `report` is an error, with the reason, if the agent
-/// has given no report. `age` is that of the agent's pod, in seconds. `before` is the last published status.
-pub fn set_health(
-    status: &mut ZkEnsembleStatus,
+/// Whether the backups are healthy or pending, or else their fault. `age` is that of the agent's pod, in seconds.
+pub(super) fn verdict(
     report: Result<&AgentReport, &str>,
     age: i64,
-    before: Option<&ZkEnsembleStatus>,
-    now: Timestamp,
-) {
-    match verdict(report, age, status.backup.get_or_insert_default()) {
-        Ok(Verdict { holds, reason, message }) => {
-            status.set(ConditionType::BackupHealthy, (holds, reason, &message), before, Time(now));
-        }
-        Err(fault) => adapter::report(status, fault.reason, &fault.message, before, now),
-    }
-}
-
-/// Whether the backups are healthy or pending, or else their fault.
-fn verdict(report: Result<&AgentReport, &str>, age: i64, status: &BackupStatus) -> Result<Verdict, Fault> {
+    status: &BackupStatus,
+) -> Result<Verdict, Fault> {
     let report = match report {
         Ok(report) => report,
         Err(why) => return Ok(Verdict::unknown(Reason::BackupPending, why)),
@@ -122,14 +107,10 @@ fn verdict(report: Result<&AgentReport, &str>, age: i64, status: &BackupStatus) 
 
     // DNS can lack the name of any new member, be it the leader or all of them.
     if let Some(problem) = &report.problem
+        && report.is_unreachable == Some(true)
         && age < STARTING_SECONDS
     {
-        match report.is_unreachable {
-            Some(true) => return Ok(Verdict::unknown(Reason::BackupPending, format!("{problem} yet"))),
-            // An earlier agent does not say, so each of its problems may be one of DNS.
-            None => return Ok(Verdict::unknown(Reason::BackupPending, problem)),
-            Some(false) => {}
-        }
+        return Ok(Verdict::unknown(Reason::BackupPending, format!("{problem} yet")));
     }
 
     if let Some(fault) = fault(report, status) {
@@ -182,7 +163,6 @@ fn fault(report: &AgentReport, status: &BackupStatus) -> Option<Fault> {
 
 #[cfg(test)]
 mod tests {
-    use zk_crd::ConditionExt as _;
 
     use super::*;
 
@@ -207,15 +187,12 @@ mod tests {
         AgentReport { backup: Some(backup), settled: true, ..AgentReport::default() }
     }
 
-    /// The value and the reason of the condition. It is false exactly if a problem has that reason.
+    /// The value and the reason of the condition.
     fn health(report: &AgentReport, age: i64) -> (Option<bool>, Reason) {
-        let mut status = ZkEnsembleStatus { backup: report.backup.clone(), ..ZkEnsembleStatus::default() };
-        set_health(&mut status, Ok(report), age, None, Timestamp::UNIX_EPOCH);
-
-        let condition = status.condition(ConditionType::BackupHealthy).expect("a condition");
-        let listed: Vec<_> = status.problems.iter().map(|problem| &problem.reason).collect();
-        assert_eq!(listed, Vec::from_iter((condition.holds() == Some(false)).then_some(&condition.reason)));
-        (condition.holds(), Reason::parse(&condition.reason).expect("a known reason"))
+        match verdict(Ok(report), age, &report.backup.clone().unwrap_or_default()) {
+            Ok(verdict) => (verdict.holds, verdict.reason),
+            Err(fault) => (Some(false), fault.reason),
+        }
     }
 
     /// Fault: an agent that started on an emptied store began anew, and nothing reported the loss of all backups.
@@ -249,7 +226,7 @@ mod tests {
         let reported = next(range(1, 2), with_gap.clone());
         assert_eq!(next(reported, range(1, 3)).gap, None);
 
-        // The status of an earlier operator does not say who has found its gap.
+        // A stored status may not say who has found its gap.
         let kept = next(with_gap.clone(), range(1, 3));
         assert_eq!((kept.gap, kept.gap_time), (with_gap.gap, with_gap.gap_time));
     }
@@ -257,11 +234,9 @@ mod tests {
     /// Fault: the first backup of a healthy ensemble was reported as failed, because DNS did not have the members' names yet.
     #[test]
     fn a_new_agent_has_a_minute_to_reach_the_leader() {
-        for (is_unreachable, at_first) in [
-            (Some(true), Reason::BackupPending),
-            (None, Reason::BackupPending),
-            (Some(false), Reason::BackupFailed),
-        ] {
+        for (is_unreachable, at_first) in
+            [(Some(true), Reason::BackupPending), (Some(false), Reason::BackupFailed)]
+        {
             let report =
                 AgentReport { problem: Some("why".to_owned()), is_unreachable, ..AgentReport::default() };
             let reasons = [59, 60].map(|age| health(&report, age).1);

@@ -8,7 +8,7 @@
 //!
 //! Each reason is documented at [`Reason`].
 
-use zk_crd::{ConditionType, LostWrites, Problem, Reason};
+use zk_crd::{ConditionType, LostWrites, Reason};
 
 use super::finding::{Fault, Finding, Verdict};
 use super::kinds::{ProblemSource, kind};
@@ -17,7 +17,7 @@ use crate::reconcilers::context::ReconcileContext;
 use crate::reconcilers::priority::Decision;
 
 /// All that the planner, which is this crate, finds wrong with an ensemble. The code that calls the planner may add problems
-/// through `adapter.rs`, for example about backups.
+/// through `draft.rs`, for example about backups.
 pub(super) struct Diagnosis {
     /// Whether clients are served. `holds` is None, which is `Unknown`, if the leader may be among the members that the operator
     /// cannot reach.
@@ -25,21 +25,22 @@ pub(super) struct Diagnosis {
     /// At most one for each condition, because each check returns one fault at most and no two checks share a condition. Nothing
     /// enforces that: [`Self::fault`] takes the first.
     faults: Vec<Fault>,
-    findings: Vec<Finding>,
+    pub(super) findings: Vec<Finding>,
 }
 
 impl Diagnosis {
     /// Runs the checks. `decision` is what the planner does next, and says what the repairs of faulty members wait for. `lost` is
     /// set if the ensemble has lost acknowledged writes, and no user has confirmed that yet. It is reported even during a
-    /// *hibernation*, in which the user has asked for all members to stop.
+    /// hibernation.
     pub(super) fn new(
         context: &ReconcileContext<'_>,
         decision: &Decision,
         lost: Option<&LostWrites>,
     ) -> Self {
-        let ReconcileContext { ensemble, observed, .. } = *context;
+        let ReconcileContext { ensemble, observed, view, .. } = *context;
         let available = availability::available(context);
         let mut findings = Vec::from_iter(lost.map(lost_writes::finding));
+        findings.extend(view.too_old.as_ref().map(|old| Finding::new(Reason::ServerTooOld, &old.message)));
 
         // The members of a hibernating ensemble are meant to be down. Only a backup without the last writes is a fault.
         let mut faults = if observed.hibernates(ensemble) {
@@ -73,10 +74,6 @@ impl Diagnosis {
     /// The findings with the first of `reasons` that has any, as one fault.
     pub(super) fn summary(&self, reasons: &[Reason]) -> Option<Fault> {
         summarize(&self.findings, reasons)
-    }
-
-    pub(super) fn problems(&self) -> Vec<Problem> {
-        self.findings.iter().map(Finding::to_problem).collect()
     }
 }
 

@@ -9,13 +9,12 @@
 //! Urgency and grace period are independent. Urgency sets the problem's field `urgent`, which decides its severity in the log, in
 //! `kubectl zk status` and on the status page. The grace period decides when its event becomes a warning, except in a new
 //! ensemble: see `blocks_start`.
-//!
-//! The *planner* is this crate, which computes a status without any I/O. An *adapter* calls it, adds what only it knows, such as
-//! the state of the backups, and publishes the status.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 use zk_crd::{ConditionType, Phase, Problem, Reason, ZkEnsembleStatus};
+
+use super::finding::Finding;
 
 /// Seconds for an election or a busy member.
 pub(super) const MOMENT: i64 = 20;
@@ -47,7 +46,7 @@ pub(super) enum ProblemSource {
     /// Like `Detailed`, for a member that is away. A member can go through several of these reasons in one absence: it is
     /// down, and then not synced, and then not ready.
     Absence,
-    /// Only an adapter can find it. It hands the problem to `adapter::report`, which also sets the condition.
+    /// Only an adapter can find it. It hands it in with its `AdapterFindings`.
     Adapter,
 }
 
@@ -75,6 +74,7 @@ pub(super) const fn kind(reason: Reason) -> Option<ProblemKind> {
 
     match reason {
         Reason::NameTaken => row(Ready, Adapter, Urgent, 0),
+        Reason::ServerTooOld => row(Ready, Detailed, Urgent, 0),
         // During an ordinary election, the operator may see no leader, or an old one beside the new one.
         Reason::NoLeader => row(Available, Detailed, Urgent, MOMENT),
         Reason::QuorumLost => row(Available, Check, Urgent, MOMENT),
@@ -192,15 +192,23 @@ pub(super) fn blocks_start(problem: &Problem, status: &ZkEnsembleStatus, now: Ti
     status.rollout.phase == Phase::Bootstrapping && is_absence(problem) && lasted(problem, now) >= MOMENT
 }
 
-/// Finishes `status.problems`: sorts them, and gives each its urgency and its start. `before` is the last published status.
-/// The planner calls this, and an adapter calls it again after it has reported its own problems.
-pub fn complete(status: &mut ZkEnsembleStatus, before: Option<&ZkEnsembleStatus>, now: Timestamp) {
-    status.problems.sort_by_key(|problem| Reason::parse(&problem.reason));
+/// `status.problems`: worst first, each with its urgency and its start. `before` is the last status.
+pub(super) fn problems(
+    mut findings: Vec<Finding>,
+    before: Option<&ZkEnsembleStatus>,
+    now: Timestamp,
+) -> Vec<Problem> {
+    findings.sort_by_key(|finding| finding.reason);
 
     let old_problems = before.map_or(&[][..], |before| &before.problems);
-    for problem in &mut status.problems {
-        let old = old_problems.iter().find(|old| continues(old, problem));
-        problem.since = old.and_then(|old| old.since.clone()).or(Some(Time(now)));
-        problem.urgent = kind_of(&problem.reason).is_some_and(|kind| kind.urgency == Urgency::Urgent);
-    }
+    let complete = |finding: &Finding| {
+        let problem = finding.to_problem();
+        let old = old_problems.iter().find(|old| continues(old, &problem));
+        Problem {
+            since: old.and_then(|old| old.since.clone()).or(Some(Time(now))),
+            urgent: kind(finding.reason).is_some_and(|kind| kind.urgency == Urgency::Urgent),
+            ..problem
+        }
+    };
+    findings.iter().map(complete).collect()
 }

@@ -1,61 +1,63 @@
 //! The rows of `status.members`: what each member reports, and its state in a few words.
 //!
-//! A member has *joined* if it is synced with the leader and has caught up, and it is *settling* until that has lasted for
-//! `spec.rollout.settleSeconds`. A *fenced* member was told to take no part. In a *resync*, a member replaces its data with the
-//! leader's.
+//! A member that has joined is *settling* until it has settled.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use zk_crd::{MemberState, MemberStatus, Word, ZkEnsembleStatus};
+use zk_crd::{MemberState, MemberStatus, Word};
+use zk_member_api::MemberData;
 
 use super::repairs;
-use super::wording::percent;
+use crate::observation::fence::Fence;
 use crate::observation::loss::Loss;
 use crate::observation::observed::Process;
-use crate::observation::server_status::{ServerStatus, in_resync};
-use crate::observation::view::{MemberHealth, MemberView};
+use crate::observation::server_status::ServerStatus;
+use crate::observation::view::{EnsembleView, MemberHealth, MemberView};
+use crate::planner_memory::MemberMemory;
 use crate::reconcilers::context::ReconcileContext;
 use crate::reconcilers::storage;
 use crate::step::Step;
 
-/// The row of `member`. `steps` are those that the operator takes in this reconcile, and `old` is the last status.
-pub(super) fn row(
+/// What to remember of `member`. `steps` are those that the operator takes in this reconcile.
+pub(super) fn remember(
     context: &ReconcileContext<'_>,
     member: &MemberView<'_>,
     steps: &[Step],
-    old: &ZkEnsembleStatus,
-) -> MemberStatus {
-    let before = old.members.iter().find(|row| row.id == member.id.0);
-    // A purge asks a member to remove old logs and snapshots. The status keeps its time, because the operator waits between two.
+) -> MemberMemory {
+    let before = context.ensemble.memory.member(member.id);
     let is_purged =
         steps.iter().any(|step| matches!(step, Step::Purge { member: id, .. } if *id == member.id));
-    let purged_at =
-        if is_purged { Some(Time(context.now)) } else { before.and_then(|row| row.purged_at.clone()) };
 
+    MemberMemory {
+        disk_percent: member.server_status().map_or(before.disk_percent, ServerStatus::disk_used_percent),
+        file_system: storage::file_system(context, member),
+        purged_at: if is_purged { Some(context.now) } else { before.purged_at },
+        diverged_at: repairs::diverged_at(context, member, before.diverged_at),
+    }
+}
+
+/// The row of `member`, without the fields that are memory.
+pub(super) fn row(context: &ReconcileContext<'_>, member: &MemberView<'_>) -> MemberStatus {
     let mut row = MemberStatus {
         id: member.id.0,
         name: context.pod(member.id),
         state: state(context, member).into(),
         joined: member.health == MemberHealth::Joined,
         revision: member.observed.map(|pod| pod.revision.to_string()).unwrap_or_default(),
+        version: member.too_old.map(str::to_owned),
         lag: member.lag,
-        disk: before.and_then(|row| row.disk.clone()),
-        file_system: storage::file_system(context, member),
         voter: member.voter,
-        purged_at,
         restarts: i32::try_from(member.restarts()).unwrap_or(i32::MAX),
         oom_killed_at: member.observed.and_then(|pod| pod.oom_killed_at).map(Time),
-        diverged_at: repairs::diverged_at(context, member, before.and_then(|row| row.diverged_at.clone())),
         last_end: member.observed.and_then(|pod| pod.last_end.clone()),
         node: member.node().map(|node| node.name.clone()),
         ..MemberStatus::default()
     };
 
-    // The rest is known only while the member answers. Otherwise only `disk` keeps its last value.
+    // The rest is known only while the member answers.
     let Some(server) = member.server_status() else { return row };
     row.role = Word::Known(server.role);
     row.version = Some(server.version.clone());
     row.epoch = Some(server.current_epoch);
-    row.disk = server.disk_used_percent().map(percent);
     // A member reports `promised` only from the damage of its data until it has a leader's: it is what it had acknowledged.
     row.acknowledged = server.promised.map(|position| position.zxid.to_string());
     row.resync = server.resync.as_ref().map(|resync| format!("{:?}", resync.phase));
@@ -63,7 +65,7 @@ pub(super) fn row(
     if server.zxid_logged.0 >= 0 {
         row.zxid = Some(server.zxid_logged.to_string());
     }
-    if server.fenced {
+    if member.fence.is_some() {
         row.fenced = Some(server.fence_reason.clone().unwrap_or_default());
     }
     row
@@ -89,6 +91,7 @@ fn state(context: &ReconcileContext<'_>, member: &MemberView<'_>) -> String {
         MemberHealth::Missing if context.observed.hibernates(context.ensemble) => "stopped",
         MemberHealth::Missing | MemberHealth::Lost | MemberHealth::Dead => "missing",
         MemberHealth::Terminating => "draining",
+        MemberHealth::Silent if member.too_old.is_some() => "too old for this operator",
         MemberHealth::Silent if member.impostor().is_some() => "another server answers",
         MemberHealth::Silent => "not answering",
         MemberHealth::NotJoined | MemberHealth::Joined if is_non_member => "no member",
@@ -119,34 +122,40 @@ fn unusual_state(
     member: &MemberView<'_>,
     server: &ServerStatus,
 ) -> Option<String> {
-    // The operator fences a member before its resync. `in_resync` is true from that fence on, and `resyncing()` only while the
-    // member replaces its data.
-    if in_resync(server) && server.fenced && !server.resyncing() {
-        Some("fenced, waits for its resync".to_owned())
-    } else if in_resync(server) {
-        Some("taking over the leader's data".to_owned())
-    } else if server.fenced {
-        Some("fenced".to_owned())
-    } else if member.waits_with_files() {
-        Some(format!("waits for {}", context.pods(member.awaited_voters())))
-    } else if server.diverged != Some(true)
-        && let Some(why) = member.why_unusable()
-    {
-        // A member that has `diverged` also reports its data as unusable. It skips this branch, because the next is more exact.
-        Some(format!("data cannot be used: {why}"))
-    } else if context.found.wrong().contains(&member.id) {
-        // `found` is the operator's comparison of the members' digests. `wrong` has those that differ from the majority, and
-        // those that report `diverged`.
-        Some(MemberState::Divergent.to_string())
-    } else if server.doubt.is_some() {
-        // The member suspects its own data, and takes no clients until it has compared it with that of other members.
-        Some(MemberState::InDoubt.to_string())
-    } else if context.found.reporters.contains(&member.id) {
-        // A leader sent it other digests than its own, and it has not agreed with a majority since.
-        Some("saw a digest mismatch".to_owned())
-    } else if server.no_history {
-        Some("without data".to_owned())
-    } else {
-        server.epoch_fault().map(|fault| format!("epoch files: {fault}"))
+    if member.is_resyncing() {
+        return Some("taking over the leader's data".to_owned());
     }
+    match member.fence {
+        Some(Fence::Resync { .. }) => return Some("fenced, waits for its resync".to_owned()),
+        Some(Fence::Requested | Fence::Migration | Fence::Foreign) => return Some("fenced".to_owned()),
+        None => {}
+    }
+
+    let is_divergent = context.consistency.wrong().contains(&member.id);
+    match member.data {
+        MemberData::Unverified => Some(format!("waits for {}", context.pods(member.awaited_voters()))),
+        MemberData::Damaged => Some(format!("data cannot be used: {}", member.why_unusable()?)),
+        MemberData::Suspected => Some(MemberState::InDoubt.to_string()),
+        MemberData::Blank if !is_divergent => Some("without data".to_owned()),
+        MemberData::Unknown
+        | MemberData::Loading
+        | MemberData::Blank
+        | MemberData::Empty
+        | MemberData::Intact
+        | MemberData::Diverged => {
+            if is_divergent {
+                Some(MemberState::Divergent.to_string())
+            } else if context.consistency.reporters.contains(&member.id) {
+                Some("saw a digest mismatch".to_owned())
+            } else {
+                server.epoch_fault().map(|fault| format!("epoch files: {fault}"))
+            }
+        }
+    }
+}
+
+/// How many members of the configuration meet `is_counted`, as a number of the status.
+pub(super) fn count(view: &EnsembleView<'_>, is_counted: impl Fn(&MemberView<'_>) -> bool) -> i32 {
+    let count = view.members.iter().filter(|member| is_counted(member)).count();
+    i32::try_from(count).unwrap_or(i32::MAX)
 }

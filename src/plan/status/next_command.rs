@@ -2,23 +2,12 @@
 //! nothing that the operator does by itself, and no request that is open already. The random walk of `tests/operator/planner`
 //! gives only these commands, and must end healthy.
 //!
-//! # Terms
-//!
-//! - A *request* is an annotation that asks the operator for something. The plugin `kubectl zk` sets it.
-//! - `resync` replaces a member's data with the leader's, and `replace` gives a member a new volume. `fence` keeps a member from
-//!   taking part. `recover` goes on with the data of one member after a majority has lost its own.
-//! - With the resync policy `Automatic`, the operator resyncs a faulty member by itself. With `Manual`, it waits for a request.
-//! - A member is *unusable* if it reports that it cannot use its data. It takes no part until it has a copy of the leader's.
-//! - A member *lacks its volume* if no node that answers can use that volume.
-//! - An *orphan* is a member that an earlier template broke. A *kept history* is a directory in which a member has retained
-//!   transactions that its leader never had.
+//! With the resync policy `Automatic`, the operator resyncs a faulty member by itself. With `Manual`, it waits for a request.
 
 use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
-use zk_crd::{
-    FENCE, NextCommand, Phase, RequestKind, RequestState, ResyncPolicy, Sizes, ZkEnsembleStatus, in_words,
-};
+use zk_crd::{FENCE, NextCommand, Phase, RequestKind, RequestState, ResyncPolicy, Sizes, in_words};
 
 use super::kinds::MOMENT;
 use super::member_problems::migrated_volumes;
@@ -27,20 +16,23 @@ use crate::observation::history::Disk;
 use crate::observation::loss::{Loss, out_of_service_command};
 use crate::observation::memory_limit::MemoryRemedy;
 use crate::observation::observed::Process;
-use crate::observation::server_status::{discard_command, has_faulty_files, in_resync};
+use crate::observation::server_status::{discard_command, has_faulty_files};
 use crate::observation::view::{Leadership, MemberHealth, MemberView};
+use crate::planner_memory::PlannerMemory;
 use crate::reconcilers::context::ReconcileContext;
 use crate::reconcilers::recovery::VoteWait;
 use crate::reconcilers::{deleted_pvcs, recovery, relocation, requests, resync, storage, storage_class};
 
-/// The command that helps most. `status` is the new one, which has its requests and its loss of writes.
-pub(super) fn choose(context: &ReconcileContext<'_>, status: &ZkEnsembleStatus) -> Option<NextCommand> {
-    let advisor = Advisor { context, status };
+/// The command that helps most. `next` is the memory after this reconcile, with its requests and its loss of writes.
+pub(super) fn choose(context: &ReconcileContext<'_>, next: &PlannerMemory) -> Option<NextCommand> {
+    let advisor = Advisor { context, next };
     if context.ensemble.reconciliation_paused() {
         return advisor.plugin("To let the operator act again", "resume", None);
     }
-    // An ensemble that has no record of its members yet, or whose members are to stop, has no member to repair.
-    if context.observed.membership.is_none() || context.observed.hibernates(context.ensemble) {
+    // An ensemble that has no record of its members yet, whose members are to stop, or that is on hold, gets no repair.
+    let observed = context.observed;
+    if observed.membership.is_none() || observed.hibernates(context.ensemble) || context.view.hold().is_some()
+    {
         return advisor.acknowledge();
     }
 
@@ -64,7 +56,7 @@ pub(super) fn choose(context: &ReconcileContext<'_>, status: &ZkEnsembleStatus) 
 /// tries the next one.
 struct Advisor<'a> {
     context: &'a ReconcileContext<'a>,
-    status: &'a ZkEnsembleStatus,
+    next: &'a PlannerMemory,
 }
 
 /// The commands, in the order in which [`choose`] tries them.
@@ -74,8 +66,7 @@ impl Advisor<'_> {
         if !self.is_resync_manual() {
             return None;
         }
-        // `keeps_its_vote`: there is no leader, the member is a damaged voter, and another voter has all that it acknowledged (it
-        // is *covered*). During its resync it may vote for that voter, so no write is lost.
+        // During its resync, a damaged voter may vote for a voter that has all that it acknowledged, so no write is lost.
         let covered = self
             .ids(|member| !member.is_fenced_or_resyncing() && resync::keeps_its_vote(self.context, member));
         self.request("To let it vote again, without a loss", RequestKind::Resync, &covered)
@@ -121,16 +112,16 @@ impl Advisor<'_> {
         let is_automatic = self.context.ensemble.spec.replace_after_seconds().is_some();
         let lost = self.ids(|member| {
             let needs_no_request = is_automatic && matches!(member.loss, Some(Loss::Stranded(_)));
-            member.lacks_volume() && !needs_no_request && !self.status.given_up.contains(&member.id.0)
+            member.lacks_volume() && !needs_no_request && !self.next.given_up.contains(&member.id)
         });
         self.request("If the volume is gone for good", RequestKind::Replace, &lost)
     }
 
     fn resync(&self) -> Option<NextCommand> {
-        let ReconcileContext { ensemble, view, found, .. } = *self.context;
-        // `found` is the comparison of the members' digests. `undecided`: they differ, and no majority shows which are right. So
-        // a person must look at the data before any is replaced.
-        if found.undecided.is_some() {
+        let ReconcileContext { ensemble, view, consistency, .. } = *self.context;
+        // `undecided`: they differ, and no majority shows which are right. So a person must look at the data before any is
+        // replaced.
+        if consistency.undecided.is_some() {
             return self.plugin("To see what differs", "diff", None);
         }
         if !self.is_resync_manual() {
@@ -142,9 +133,7 @@ impl Advisor<'_> {
         let candidates: Vec<&MemberView<'_>> = view
             .all()
             .filter(|member| !fenced_by_user.contains(&member.id))
-            .filter(|member| {
-                member.server_status().is_some_and(|server| !in_resync(server) && !server.fenced)
-            })
+            .filter(|member| member.server_status().is_some() && !member.is_fenced_or_resyncing())
             .collect();
 
         // Members that cannot use their data come first, because the other resyncs wait until they take part.
@@ -155,9 +144,9 @@ impl Advisor<'_> {
             let is_due = if any_is_unusable {
                 member.unusable()
             } else {
-                found.divergent.contains(&member.id) || member.server_status().is_some_and(has_faulty_files)
+                consistency.divergent.contains(&member.id)
+                    || member.server_status().is_some_and(has_faulty_files)
             };
-            // `view.all()` also has *non-members*: pods that are not in the configuration, because they are new or were removed.
             let is_member = view.member(member.id).is_some();
             // A member that needs another template first must not take the place of the others.
             let needs_template = member.unusable() && view.is_orphan(member);
@@ -178,7 +167,7 @@ impl Advisor<'_> {
         let fenced_by_user = requests::fence(context.ensemble).unwrap_or_default();
         // `wrong` are the members that are known to have wrong data. `fenced_gate` says whether the operator would carry out the
         // request: the member is no orphan, no other one resyncs, and a majority has the leader's data.
-        let wrong = &context.found.wrong() & &fenced_by_user;
+        let wrong = &context.consistency.wrong() & &fenced_by_user;
         let ids =
             self.ids(|member| wrong.contains(&member.id) && resync::fenced_gate(context, member).is_ok());
         self.request("To give it the leader's data", RequestKind::Resync, &ids)
@@ -220,7 +209,7 @@ impl Advisor<'_> {
 
         // The members usually settle a suspected divergence within seconds, so the advice waits for `MOMENT` seconds. With the
         // request `lead`, a user settles it by choosing the member whose data counts.
-        let suspected = &context.found.in_doubt;
+        let suspected = &context.consistency.in_doubt;
         let has_lasted = context.observed.history.leaderless_seconds(context.now) >= Some(MOMENT);
         let is_requested = suspected.iter().any(|id| self.is_requested(RequestKind::Lead, *id));
         if !suspected.contains(&newest) || !has_lasted || is_requested {
@@ -337,7 +326,7 @@ impl Advisor<'_> {
 
     /// A loss of committed writes stays in the status, and keeps its alert firing, until a user acknowledges it.
     fn acknowledge(&self) -> Option<NextCommand> {
-        self.status.lost_writes.as_ref()?;
+        self.next.lost_writes.as_ref()?;
         self.plugin("To end the alert", "acknowledge", None)
     }
 
@@ -351,12 +340,10 @@ impl Advisor<'_> {
 
     fn discard_kept_history(&self) -> Option<NextCommand> {
         let ReconcileContext { ensemble, view, .. } = *self.context;
-        // A member has *joined* if it is synced with the leader and has caught up.
         let mut joined = view.members.iter().filter(|member| member.health == MemberHealth::Joined);
         let command = joined.find_map(|member| {
-            let server = member.server_status()?;
-            let history = server.kept_histories.as_ref()?.first()?;
-            Some(discard_command(ensemble, &member.to_string(), server, history))
+            let history = member.server_status()?.kept_histories().next()?;
+            Some(discard_command(ensemble, &member.to_string(), history))
         })?;
 
         let diff = format!("{} diff {} --kept", ensemble.plugin(), ensemble.name());
@@ -365,7 +352,7 @@ impl Advisor<'_> {
 
     /// A restore that has found old data keeps the ensemble from being ready, until the spec no longer asks for it.
     fn accept_old_data(&self) -> Option<NextCommand> {
-        if self.status.restore_skipped != Some(true) {
+        if self.next.restore_skipped != Some(true) {
             return None;
         }
         self.patch(
@@ -388,7 +375,7 @@ impl Advisor<'_> {
 
     /// Whether an open request of this kind names the member.
     fn is_requested(&self, kind: RequestKind, id: MemberId) -> bool {
-        self.status.requests.iter().any(|row| {
+        self.next.requests.iter().any(|row| {
             let is_open = matches!(row.state, RequestState::Waiting | RequestState::UnderWay);
             row.name == kind && is_open && row.value.starts_with(&format!("{id}@"))
         })
@@ -408,7 +395,7 @@ impl Advisor<'_> {
     /// Whether the only fenced member copies the leader's data. A request that waits does not count: it may wait for the end of
     /// a fence.
     fn fenced_member_resyncs(&self) -> bool {
-        let mut rows = self.status.requests.iter();
+        let mut rows = self.next.requests.iter();
         let has_begun =
             rows.any(|row| row.name == RequestKind::Resync && row.state == RequestState::UnderWay);
         let fenced = requests::fence(self.context.ensemble);

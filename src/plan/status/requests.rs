@@ -3,7 +3,7 @@
 //! A request can keep members from taking part (`Fence`), give a member the leader's data (`Resync`), a new volume (`Replace`) or
 //! another node (`Move`), choose the leader (`Lead`), or go on after the loss of a majority (`Recover`). The module in
 //! `reconcilers` that carries it out says how far it is. The backup agent, a pod of its own, carries out `Backup`, and `Drill`, a
-//! replay of each backup. A request is *void* if it cannot be read, is older than the resource, or was handled before.
+//! replay of each backup.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,6 @@ use zk_crd::{
 };
 
 use crate::membership::MemberId;
-use crate::observation::view::MemberView;
 use crate::reconcilers::context::ReconcileContext;
 use crate::reconcilers::outcome::SubReconciler;
 use crate::reconcilers::priority::Decision;
@@ -60,7 +59,7 @@ fn progress(
     decision: &Decision,
     kind: RequestKind,
 ) -> Option<RequestProgress> {
-    let backup = context.ensemble.status.as_ref().and_then(|status| status.backup.as_ref());
+    let backup = context.ensemble.memory.backup.as_ref();
     match kind {
         RequestKind::Fence => Some(of_fence(context, decision)),
         RequestKind::Recover => of_recovery(context, decision),
@@ -141,7 +140,7 @@ pub(super) fn remember(context: &ReconcileContext<'_>, rows: &[RequestStatus]) -
     ];
 
     let ensemble = context.ensemble;
-    let mut last = ensemble.status.as_ref().map(|status| status.last_requests.clone()).unwrap_or_default();
+    let mut last = ensemble.memory.last_requests.clone();
 
     for kind in TAKE_EFFECT_ONCE {
         let Some(row) = rows.iter().find(|row| row.name == kind) else { continue };
@@ -202,6 +201,5 @@ fn of_agent(context: &ReconcileContext<'_>, key: &str, done: Option<&str>) -> Op
 }
 
 fn is_fenced(context: &ReconcileContext<'_>, id: MemberId) -> bool {
-    let member = context.view.all().find(|member| member.id == id);
-    member.and_then(MemberView::server_status).is_some_and(|server| server.fenced)
+    context.view.member_or_non_member(id).is_some_and(|member| member.fence.is_some())
 }

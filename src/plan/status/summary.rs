@@ -53,6 +53,9 @@ pub fn of(ensemble: &ZkEnsemble, now: Timestamp) -> (Severity, &'static str) {
     if status.has_reason(ConditionType::Available, Reason::MembersUnreachable) {
         return (Severity::Bad, "not reachable");
     }
+    if status.has_reason(ConditionType::Available, Reason::ServerTooOld) {
+        return (Severity::Bad, "too old");
+    }
     if status.is_true(ConditionType::Available) {
         while_serving(status)
     } else {
@@ -104,7 +107,7 @@ fn while_serving(status: &ZkEnsembleStatus) -> (Severity, &'static str) {
 }
 
 /// When the operator last wrote a status that it should have renewed since. None if it is recent, if the resource is invalid, or
-/// if an earlier version of the operator, which does not set `renewedAt`, wrote it.
+/// if the status has no `renewedAt`.
 pub(super) fn stale_since(status: &ZkEnsembleStatus, now: Timestamp) -> Option<Timestamp> {
     let renewed = status.renewed_at.as_ref()?.0;
     let is_invalid = status.has_reason(ConditionType::Ready, Reason::Invalid);
@@ -160,7 +163,7 @@ pub fn data(status: &ZkEnsembleStatus) -> Vec<(&'static str, String)> {
     all
 }
 
-/// A sentence about a *repair*: a fault of a member that has healed.
+/// A sentence about a repair: a fault of a member that has healed.
 #[must_use]
 pub fn repair(LastRepair { member, cause, time }: &LastRepair) -> String {
     format!("{member} had {cause} at {:.0}", time.0)
@@ -176,8 +179,7 @@ pub fn of_member(member: &MemberStatus, status: &ZkEnsembleStatus, now: Timestam
     if member.joined && member.state == MemberState::InSync {
         return Severity::Good;
     }
-    // It has not *joined* (synced with the leader and caught up), or is not in sync. Only a member that answers reports a role,
-    // and such a member may yet catch up.
+    // It has not joined, or is not in sync. Only a member that answers reports a role, and such a member may yet catch up.
     let answers = !member.role.is_empty();
     if answers || is_away_as_planned(member, status, now) { Severity::Busy } else { Severity::Bad }
 }
@@ -255,11 +257,6 @@ fn problem_line(problem: &Problem, status: &ZkEnsembleStatus, now: Timestamp) ->
 fn work(status: &ZkEnsembleStatus) -> Vec<String> {
     let mut conditions = Vec::new();
 
-    // `Degraded` normally repeats a problem. But an earlier operator lists only some causes as problems.
-    if status.problems.is_empty() {
-        conditions.push(unfinished(status, ConditionType::Degraded));
-    }
-
     // One explanation of why the ensemble is not ready is enough. So `Ready` gets a line only if the resource is invalid, or if
     // there is no rollout, no urgent problem and no member that is away (`explains_unreadiness`).
     if status.has_reason(ConditionType::Ready, Reason::Invalid) {
@@ -303,8 +300,8 @@ fn repeats_condition(condition: &Condition, shown: &[&Condition]) -> bool {
         return shown.iter().any(|other| other.because(Reason::RolloutPaused));
     }
 
-    // `Degraded` and `Ready` pass on the reason and the message of a condition that comes after them.
-    let is_summary = condition.is(ConditionType::Degraded) || condition.is(ConditionType::Ready);
+    // `Ready` passes on the reason and the message of a condition that comes after it.
+    let is_summary = condition.is(ConditionType::Ready);
     let last_with_reason = shown.iter().rfind(|other| other.reason == condition.reason);
     is_summary && last_with_reason.is_some_and(|last| last.type_ != condition.type_)
 }
@@ -329,8 +326,8 @@ pub(super) fn last_end(member: &MemberStatus, kubectl: &str) -> Option<String> {
 /// A line if the request is open, or is refused and not older than `REFUSAL_SECONDS`. A refused request without a time has a line
 /// for as long as the status lists it.
 fn request_line(request: &RequestStatus, status: &ZkEnsembleStatus, now: Timestamp) -> Option<String> {
-    // A *request* is an annotation by which a user asks the operator for something. `recover` asks for a leader after a majority
-    // has lost its data. It stays in its annotation after the recovery, and expires there, which would show as a refusal.
+    // `recover` asks for a leader after a majority has lost its data. It stays in its annotation after the recovery, and expires
+    // there, which would show as a refusal.
     if request.name == RequestKind::Recover && status.leader.is_some() {
         return None;
     }
@@ -436,17 +433,5 @@ mod tests {
                       { name: fence, state: Done }, { name: recover, state: Refused }] }";
         let shown = lines(&zk_crd::strict::sample(status).expect("a status"));
         assert_eq!(shown, [(Severity::Busy, "The request replace=2@T was refused: it expired".to_owned())]);
-    }
-
-    /// An earlier operator lists no problem for a stalled rollout.
-    #[test]
-    fn a_cause_that_several_conditions_have_is_one_line() {
-        let conditions = [("Progressing", "False"), ("Degraded", "True"), ("Stalled", "True")];
-        let mut status = ensemble("", &conditions).status.expect("a status");
-        for condition in &mut status.conditions {
-            condition.reason = "RolloutStalled".to_owned();
-            condition.message = "do this".to_owned();
-        }
-        assert_eq!(lines(&status), [(Severity::Busy, "Do this".to_owned())]);
     }
 }

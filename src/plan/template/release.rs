@@ -1,7 +1,7 @@
-//! The part of every *template*, which is all that a member starts with, that depends on the release of the operator.
+//! The part of every template that depends on the release of the operator.
 //!
 //! The resource defines what is particular to an ensemble. The operator adds probes, hooks, mounts, defaults and the image of
-//! zk-server. Members restart when the *revision*, a hash of both parts, changes.
+//! zk-server. Members restart when the revision, a hash of both parts, changes.
 //!
 //! The status records the release of the last completed rollout as `IMAGE-HASH`. With that, a new operator can compute the revision
 //! that its predecessor would give to the present resource. So it tells an edit of the resource from its own upgrade, and need not
@@ -16,29 +16,18 @@ use super::fnv::Fnv;
 use super::objects::rendered;
 use super::server_image::ServerImage;
 use super::transition::TransitionStage;
+use crate::planner_memory::Ensemble;
 
 /// The operator's part of a template.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Release {
     /// The image of zk-server for resources that name none.
     pub image: ServerImage,
-    /// A hash of everything else that the operator adds. Empty for the first operators, which recorded none.
+    /// A hash of everything else that the operator adds.
     pub(crate) template: String,
 }
 
-/// The release of the first operators, which recorded none.
-const FIRST: &str = "0.1.0-";
-
-/// The hashes of the releases whose members always announced their client addresses.
-const ANNOUNCING: [&str; 2] = ["", "287d86daca"];
-
 impl Release {
-    /// Whether members of this release stop announcing their client addresses if `spec.service` is external. Only then does the
-    /// template depend on that field.
-    pub(crate) fn hides_client_addresses(&self) -> bool {
-        !ANNOUNCING.contains(&self.template.as_str())
-    }
-
     /// The release of this operator with the default image.
     #[must_use]
     pub fn own() -> &'static Self {
@@ -57,8 +46,8 @@ impl Release {
 
     /// Reads a release from the text in a status.
     #[must_use]
-    pub fn recorded(text: Option<&str>) -> Self {
-        let (image, template) = text.unwrap_or(FIRST).rsplit_once('-').unwrap_or_default();
+    pub fn recorded(text: &str) -> Self {
+        let (image, template) = text.rsplit_once('-').unwrap_or_default();
         Self { image: ServerImage::recorded(image), template: template.to_owned() }
     }
 }
@@ -94,7 +83,7 @@ fn hash_of_samples() -> Option<String> {
         }))
         .ok()?;
         for stage in TransitionStage::all() {
-            let (pods, settings) = rendered(&ensemble, stage);
+            let (pods, settings) = rendered(&Ensemble::from(&ensemble), stage);
             for pod in &pods {
                 hash.value(pod);
             }
@@ -118,16 +107,14 @@ mod tests {
     #[test]
     fn a_release_is_read_as_it_was_written() {
         let private = Release::with("my-host:5000/zk-server:1.0-rc.1".parse().expect("an image"));
-        for release in
-            [Release::own().clone(), Release::recorded(None), Release::recorded(Some("1.0-rc.1-0a")), private]
-        {
-            assert_eq!(Release::recorded(Some(&release.to_string())), release);
+        for release in [Release::own().clone(), Release::recorded("1.0-rc.1-0a"), private] {
+            assert_eq!(Release::recorded(&release.to_string()), release);
         }
     }
 
-    /// Earlier operators read what follows the last `-` as the template, and the rest as a tag of the default repository.
+    /// Operator 0.4.0 reads what follows the last `-` as the template, and the rest as a tag of the default repository.
     #[test]
-    fn the_text_has_the_form_that_earlier_operators_read() {
+    fn the_text_has_the_form_that_0_4_0_reads() {
         let text = |image: &str| Release::with(image.parse().expect("an image")).to_string();
         let template = &Release::own().template;
         assert_eq!(text("ghcr.io/zkensemble/zk-server:1.0-rc.1"), format!("1.0-rc.1-{template}"));

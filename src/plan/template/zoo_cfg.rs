@@ -5,8 +5,7 @@
 //! a separate file.
 //!
 //! Both forms begin with the *shared settings*: the operator's defaults, overridden by `spec.config`, overridden by what the
-//! operator depends on. They count for the *revision*, the hash whose change restarts the members. The settings for Secrets follow.
-//! They depend on the *stage*, which says how far a switch of TLS between members, or of session passwords, has come.
+//! operator depends on. They count for the revision. The settings for Secrets follow. They depend on the [`TransitionStage`].
 //!
 //! Every file has `db.autocreate=false`: a member that lost its data must not vote as if it never had any (invariant 9 in
 //! `server/ARCHITECTURE.md`). Only when it bootstraps an ensemble does the operator let members begin without data.
@@ -26,8 +25,9 @@ use crate::layout::{
     pod_secret,
 };
 use crate::membership::{MemberId, Membership};
+use crate::planner_memory::Ensemble;
 
-/// The defaults of the first release of the operator. A user may override them in `spec.config`.
+/// The defaults that every revision hashes, so they must not change. A user may override them in `spec.config`.
 ///
 /// This table and [`FIXED`] must not change. The revisions of all releases contain them, so a change would look like an
 /// edit of every resource, and all ensembles would restart at once. Use [`LATER_DEFAULTS`].
@@ -79,7 +79,7 @@ fn shared_settings<'a>(
     settings
 }
 
-/// The shared settings as the first release wrote them. A revision hashes this form, so a new default does not look like an edit
+/// The shared settings without the later defaults. A revision hashes this form, so a new default does not look like an edit
 /// of the resource.
 pub(crate) fn first_settings(ensemble: &ZkEnsemble) -> BTreeMap<&str, &str> {
     shared_settings(ensemble, &[])
@@ -115,7 +115,7 @@ fn set(text: &mut String, key: &str, value: impl Display) {
 /// The whole `zoo.cfg` of member `id` at this stage, with the list of members.
 #[must_use]
 pub fn zoo_cfg(
-    ensemble: &ZkEnsemble,
+    ensemble: &Ensemble,
     stage: TransitionStage,
     membership: &Membership,
     layout: &Layout,
@@ -166,7 +166,7 @@ pub fn pod_directories(ensemble: &ZkEnsemble) -> (&'static str, Option<String>) 
 }
 
 /// The `zoo.cfg` that all pods of one revision share. `directory` contains it and the file with the members.
-pub(crate) fn pod_settings(ensemble: &ZkEnsemble, stage: TransitionStage, directory: &str) -> String {
+pub(crate) fn pod_settings(ensemble: &Ensemble, stage: TransitionStage, directory: &str) -> String {
     let mut text = format!("# Members of {}, written by zk-operator.\n", ensemble.name());
     let external_defaults = if ensemble.spec.service.is_external() { EXTERNAL_DEFAULTS } else { &[] };
     for (key, value) in shared_settings(ensemble, &[LATER_DEFAULTS, POD_DEFAULTS, external_defaults]) {
@@ -224,8 +224,12 @@ mod tests {
         let text = format!(
             "{{ apiVersion: zkensemble.dev/v1alpha1, kind: ZkEnsemble, metadata: {{ name: zoo }}, spec: {spec} }}"
         );
-        let ensemble = zk_crd::strict::sample(&text).expect("an ensemble");
-        pod_settings(&ensemble, TransitionStage::default(), crate::template::objects::CONFIG_DIR)
+        let ensemble: ZkEnsemble = zk_crd::strict::sample(&text).expect("an ensemble");
+        pod_settings(
+            &Ensemble::from(&ensemble),
+            TransitionStage::default(),
+            crate::template::objects::CONFIG_DIR,
+        )
     }
 
     fn table<'a>(lines: impl Iterator<Item = &'a str>) -> String {

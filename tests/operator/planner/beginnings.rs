@@ -9,10 +9,11 @@ use k8s_openapi::jiff::SignedDuration;
 use serde_json::{from_value, json};
 use zk_crd::{ConditionType, RECOVER, ZkEnsemble};
 use zk_plan::{
-    History, MemberId, Membership, Observed, Plan, Process, ServerStatus, Step, Timestamp, Volume, Zxid, plan,
+    History, MemberId, Membership, Observed, Process, ServerStatus, Step, Timestamp, Volume, Zxid,
 };
 
 use crate::fake::{Fake, Mutant, OldVoters, Quality, Store, ensemble};
+use crate::planned::{Plan, plan};
 use crate::random::Random;
 
 /// A zxid of an earlier ensemble.
@@ -373,7 +374,7 @@ const MUTANTS: [(&str, Shows, Mutant); 13] = [
     ("any promoted members form the first quorum", migrates, |e, o, now| {
         misread(e, o, now, |o| {
             all_server_statuses(o)
-                .filter(|f| f.following == Some(false) && f.fenced)
+                .filter(|f| !f.following && f.fenced)
                 .for_each(|f| f.zxid_logged = Zxid(OLD));
         })
     }),

@@ -2,10 +2,11 @@
 
 use zk_crd::{ConditionExt as _, ConditionType, FENCE, PAUSE, Reason, ZkEnsemble, ZkEnsembleStatus};
 use zk_plan::status::summary;
-use zk_plan::{MemberId, Observed, Plan, Timestamp, UpgradeDelay, plan};
+use zk_plan::{MemberId, Observed, Timestamp, UpgradeDelay};
 
 use crate::beginnings::all_server_statuses;
 use crate::fake::{Fake, Mutant, Quality, ensemble};
+use crate::planned::{Plan, plan};
 use crate::rollout_mutants::failure;
 
 fn shown(status: &ZkEnsembleStatus) -> String {
@@ -139,8 +140,7 @@ fn a_fenced_member_without_a_majority_waits_for_the_command_that_the_operator_na
 
 fn grants_elections_one_more_tick(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) -> Plan {
     let mut observed = observed.clone();
-    for absence in all_server_statuses(&mut observed).flat_map(|status| status.absences.iter_mut().flatten())
-    {
+    for absence in all_server_statuses(&mut observed).flat_map(|status| &mut status.absences) {
         absence.ms_ago = absence.ms_ago.saturating_sub(2000);
     }
     plan(ensemble, &observed, now)

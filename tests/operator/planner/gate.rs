@@ -1,7 +1,7 @@
 //! The gate before a live member: one case an arm. Each ensemble is healthy but for one thing, has an edit to roll out,
 //! and must leave every member alone and say why; without that one thing the rollout starts.
 
-use zk_plan::{MemberId, Revision, Role};
+use zk_plan::{Ensemble, MemberId, Revision, Role};
 
 use crate::fake::{Fake, Quality, State, ensemble};
 
@@ -36,7 +36,7 @@ const CASES: &[Case] = &[
     Case {
         voters: 5,
         fault: |fake| {
-            let target = Revision::of(&fake.ensemble);
+            let target = Revision::of(&Ensemble::from(&fake.ensemble));
             let member = fake.member(3);
             (member.revision, member.state) = (target, State::Looking);
         },
@@ -45,18 +45,18 @@ const CASES: &[Case] = &[
     Case {
         voters: 5,
         fault: |fake| {
-            let target = Revision::of(&fake.ensemble);
+            let target = Revision::of(&Ensemble::from(&fake.ensemble));
             let member = fake.member(3);
             member.revision = target;
             member.lie =
-                Some(|server_status| (server_status.synced, server_status.disk_slow) = (false, Some(true)));
+                Some(|server_status| (server_status.synced, server_status.disk_slow) = (false, true));
         },
         says: "zoo-3 was restarted and is not back yet: its disk is far behind those of the others",
     },
     Case {
         voters: 5,
         fault: |fake| {
-            let target = Revision::of(&fake.ensemble);
+            let target = Revision::of(&Ensemble::from(&fake.ensemble));
             let member = fake.member(3);
             (member.revision, member.boot) = (target, 99);
         },
@@ -99,7 +99,7 @@ const CASES: &[Case] = &[
     },
     Case {
         voters: 3,
-        fault: |fake| (fake.compares, fake.member(3).mismatches) = (false, 1),
+        fault: |fake| fake.member(3).see_mismatches(1),
         says: "zoo-3 computed other digests than the leader sent",
     },
     Case {

@@ -1,12 +1,13 @@
 //! The promotion loses no write, and waits while the old ensemble may run.
 
+use crate::planned::{Plan, plan};
 use serde_json::json;
 use zk_crd::ZkEnsemble;
 use zk_member_api::{Source, SourceServer, SourceSummary};
 use zk_plan::volumes::old_volumes;
 use zk_plan::{
-    Layout, MemberId, Observed, ObservedMember, Plan, Process, Revision, Role, ServerStatus, Step, Timestamp,
-    Zxid, plan,
+    Ensemble, Layout, MemberId, Observed, ObservedMember, Process, Revision, Role, ServerStatus, Step,
+    Timestamp, Zxid,
 };
 
 struct World {
@@ -26,13 +27,14 @@ fn stopped(zxids: &[i64]) -> World {
         let server_status = ServerStatus {
             my_id,
             role: Role::Looking,
-            following: Some(true),
+            following: true,
             current_epoch: 1,
             zxid_logged: Zxid(*zxid),
             ..ServerStatus::default()
         };
-        let (revision, created_at) = (Revision::of(&ensemble), Timestamp::UNIX_EPOCH);
+        let (revision, created_at) = (Revision::of(&Ensemble::from(&ensemble)), Timestamp::UNIX_EPOCH);
         let member = ObservedMember {
+            too_old: None,
             uid: String::new(),
             revision,
             process: Process::Running,
@@ -106,7 +108,7 @@ impl World {
             Step::Promote { version, .. } => {
                 assert!(server_status.fenced && *version > server_status.zxid_logged);
                 (server_status.following, server_status.config_version, server_status.voters) =
-                    (Some(false), *version, voters);
+                    (false, *version, voters);
             }
             other => panic!("{other:?}"),
         }
@@ -115,9 +117,8 @@ impl World {
     /// The worst election: the quorum with the oldest data elects its newest member.
     fn elect(&mut self) -> Option<u64> {
         let all = self.observed.members.values().flat_map(|member| &member.server_status);
-        let mut voting: Vec<_> = all
-            .filter(|server_status| !server_status.fenced && server_status.following == Some(false))
-            .collect();
+        let mut voting: Vec<_> =
+            all.filter(|server_status| !server_status.fenced && !server_status.following).collect();
         voting.sort_by_key(|server_status| server_status.zxid_logged);
         let id = voting.get(self.observed.members.len() / 2)?.my_id.0;
         (self.server_status(id).role, self.server_status(id).synced) = (Role::Leader, true);
@@ -137,7 +138,7 @@ fn the_newest_member_leads_whichever_steps_fail() {
         let done = (0..60).any(|_| {
             // The operator may restart between any two reconciles.
             world.ensemble.status = None;
-            let steps = world.plan().steps;
+            let steps = world.plan().steps.clone();
             if matches!(steps[..], [Step::Record { begun: true, .. }]) {
                 return true;
             }
@@ -153,7 +154,7 @@ type Change = fn(&mut World);
 
 #[test]
 fn each_risk_stops_the_promotion_with_its_cause() {
-    let cases: [(Change, &str); 16] = [
+    let cases: [(Change, &str); 15] = [
         (|world| world.old().answers = true, "the old voters [1] still run"),
         (|world| world.observed.old.to_stop.push("scale".to_owned()), "Kubernetes still runs old voters"),
         (|world| drop(world.observed.old.reports.pop_last()), "not every member has confirmed"),
@@ -162,7 +163,6 @@ fn each_risk_stops_the_promotion_with_its_cause() {
         (|world| world.server_status(83).no_history = true, "do not follow the old ensemble"),
         (|world| world.server_status(83).role = Role::Observer, "do not follow the old ensemble"),
         (|world| world.server_status(83).digest_mismatches = 1, "the data of zoo-2 is corrupt"),
-        (|world| world.server_status(83).following = None, "spec.version"),
         (
             |world| world.ensemble.spec.bootstrap.iter_mut().for_each(|spec| spec.promote = false),
             "run `kubectl zk promote zoo`",
@@ -192,7 +192,7 @@ fn only_a_member_that_is_overdue_gets_the_advice_to_delete_its_pvcs() {
         let mut world = stopped(&[5, 5, 5]);
         let member = world.observed.members.get_mut(&MemberId(83)).expect("a member");
         (member.server_status, member.created_at) = (None, Timestamp::from_second(-age).expect("a time"));
-        let summary = world.plan().summary;
+        let summary = world.plan().summary.clone();
         assert!(summary.contains("zoo-2 does not answer"), "{summary}");
         assert_eq!(summary.contains("delete its PVCs"), advised, "{summary}");
     }
@@ -216,7 +216,7 @@ fn fenced_members_follow_again_if_an_old_voter_returns() {
     world.plan().steps.iter().for_each(|step| world.take(step));
     world.old().answers = true;
     for id in [82, 81, 83] {
-        let steps = world.plan().steps;
+        let steps = world.plan().steps.clone();
         assert!(matches!(steps[..], [Step::Unfence { member, .. }] if member.0 == id), "{steps:?}");
         world.take(&steps[0]);
     }

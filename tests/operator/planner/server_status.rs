@@ -2,11 +2,11 @@
 
 use zk_crd::{ZkEnsemble, strict};
 use zk_plan::{
-    DiskState, HistoryPresence, Layout, MemberId, Membership, Objects, ResyncPhase, Revision, Role,
+    DiskState, Ensemble, Layout, MemberData, MemberId, Membership, Objects, ResyncPhase, Revision, Role,
     SelfCheck, ServerStatus, Zxid,
 };
 
-const ANSWER: &str = r#"{"command":"member","error":null,"version":"0.1.0","boot_id":"a1","my_id":1,"role":"leader",
+const ANSWER: &str = r#"{"command":"member","error":null,"version":"0.4.0","boot_id":"a1","my_id":1,"role":"leader",
 "leader_id":1,"accepted_epoch":3,"current_epoch":3,"accepted_epoch_disk":3,"current_epoch_disk":3,
 "epoch_files_error":null,"zxid_logged":"0x300000004","zxid_committed":"0x300000004","zxid_applied":"0x300000004",
 "synced":true,"voters":[1,2,3],"observers":[],"synced_voters":[1,2,3],"synced_observers":[],"sync_queue_depth":0,
@@ -15,7 +15,9 @@ const ANSWER: &str = r#"{"command":"member","error":null,"version":"0.1.0","boot
 "inodes_free":1,"disk_full":false,"disk_stale":false,"disk_state":"ok","disk_reserve":true,
 "self_check":{"checked_ms_ago":null,"faults":[]},"draining":false,"fenced":false,"fence_reason":null,"no_history":false,
 "resync":{"phase":"Done","decided_ms_ago":7,"quarantine":"quarantine-1","error":null},"clean_marker":null,
-"uptime_ms":1,"client_port":2181,"sessions":3,"connections":3,"outstanding":0,"a_field_of_tomorrow":{"x":[1]}}"#;
+"zxid_appended":"0x300000004","disk_slow":false,"diverged":false,"trusted":false,"set_aside":[],"epochs":[],"following":false,
+"memory":{"limit_bytes":9,"data_bytes":1,"data_max_bytes":5,"full":false},"heals_alone":false,"absences":[],
+"reload":{"settings":{},"needs_restart":[],"refused_at":null},"uptime_ms":1,"client_port":2181,"sessions":3,"connections":3,"outstanding":0,"a_field_of_tomorrow":{"x":[1]}}"#;
 
 /// Fault: `checked_ms_ago` is null until a member first checked its files, and the whole answer counted for nothing.
 #[test]
@@ -31,7 +33,7 @@ fn a_members_answer_is_read_field_by_field_and_unknown_fields_are_ignored() {
     assert_eq!(server_status.digests[0].digest, "0x1234");
     assert_eq!(server_status.disk_used_percent(), Some(50));
     assert_eq!(server_status.epoch_fault(), None);
-    assert_eq!((server_status.disk(), server_status.self_check), (DiskState::Ok, Some(SelfCheck::default())));
+    assert_eq!((server_status.disk(), server_status.self_check), (DiskState::Ok, SelfCheck::default()));
     assert_eq!(server_status.resync.map(|resync| resync.phase), Some(ResyncPhase::Done));
 }
 
@@ -56,7 +58,12 @@ fn with_observer() -> ZkEnsemble {
 
 fn objects(layout: &Layout) -> Objects {
     let ensemble = with_observer();
-    Objects::of(&ensemble, Revision::of(&ensemble), &Membership::wanted(&ensemble.spec), layout)
+    Objects::of(
+        &ensemble,
+        Revision::of(&Ensemble::from(&ensemble)),
+        &Membership::wanted(&ensemble.spec),
+        layout,
+    )
 }
 
 #[test]
@@ -85,14 +92,14 @@ peerType=observer
 server.1=127.0.0.1:2381:2481:participant;127.0.0.1:2181
 server.101=127.0.0.1:2391:2491:observer;127.0.0.1:2191
 ";
-    assert_eq!(objects.zoo_cfg(&with_observer(), MemberId(101)), expected);
+    assert_eq!(objects.zoo_cfg(&Ensemble::from(&with_observer()), MemberId(101)), expected);
 }
 
 #[test]
 fn on_a_cluster_members_are_known_by_host_name() {
     let layout = Layout::Cluster { namespace: "prod".to_owned(), domain: "cluster.local".to_owned() };
     let objects = objects(&layout);
-    let cfg = &objects.zoo_cfg(&with_observer(), MemberId(1));
+    let cfg = &objects.zoo_cfg(&Ensemble::from(&with_observer()), MemberId(1));
     for line in [
         "server.1=zoo-0.zoo-headless.prod.svc.cluster.local:2888:3888:participant;0.0.0.0:2181",
         "server.101=zoo-observer-0.zoo-headless.prod.svc.cluster.local:2888:3888:observer;0.0.0.0:2181",
@@ -124,6 +131,17 @@ async fn a_probe_brings_the_server_status_over_http() {
     let port = serve(format!("{head}{ANSWER}")).await;
     let server_status = zk_probe::member("127.0.0.1", port).await.expect("an answer");
     assert_eq!(server_status.role, Role::Leader);
+}
+
+#[tokio::test]
+async fn an_old_server_is_known_by_its_version_whatever_its_answer_lacks() {
+    let answer = r#"{"version":"0.3.0"}"#;
+    let port = serve(format!("HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{answer}", answer.len())).await;
+    let error = zk_probe::member("127.0.0.1", port).await;
+    assert!(
+        matches!(&error, Err(zk_probe::ProbeError::TooOld { version, .. }) if version == "0.3.0"),
+        "{error:?}"
+    );
 }
 
 #[tokio::test]
@@ -165,12 +183,30 @@ async fn a_member_that_accepts_and_says_nothing_costs_a_bounded_time() {
 #[test]
 fn a_member_that_has_just_started_has_neither_a_history_nor_none() {
     let mut server_status = ServerStatus::default();
-    assert_eq!(server_status.past(), HistoryPresence::Open);
+    assert_eq!(server_status.data(), MemberData::Loading);
     server_status.no_history = true;
-    assert_eq!(server_status.past(), HistoryPresence::Nothing);
+    assert_eq!(server_status.data(), MemberData::Blank);
     let voted =
         ServerStatus { accepted_epoch_disk: Some(1), current_epoch_disk: Some(0), ..ServerStatus::default() };
-    assert_eq!(voted.past(), HistoryPresence::History);
+    assert_eq!(voted.data(), MemberData::Empty);
     let logged = ServerStatus { zxid_logged: Zxid(1), ..ServerStatus::default() };
-    assert_eq!(logged.past(), HistoryPresence::History, "a standalone server's data has no epoch files");
+    assert_eq!(logged.data(), MemberData::Intact, "a standalone server's data has no epoch files");
+}
+
+#[test]
+fn of_overlapping_flags_the_one_wins_that_keeps_the_member_out() {
+    type Flag = fn(&mut ServerStatus);
+    let each_over_the_earlier_ones: [(Flag, MemberData); 6] = [
+        (|status| status.zxid_logged = Zxid(1), MemberData::Intact),
+        (|status| status.doubt = Some(String::new()), MemberData::Suspected),
+        (|status| status.no_history = true, MemberData::Blank),
+        (|status| status.data_error = Some(String::new()), MemberData::Damaged),
+        (|status| status.awaited_voters = vec![2], MemberData::Unverified),
+        (|status| status.diverged = true, MemberData::Diverged),
+    ];
+    let mut status = ServerStatus::default();
+    for (set, expected) in each_over_the_earlier_ones {
+        set(&mut status);
+        assert_eq!(status.data(), expected);
+    }
 }

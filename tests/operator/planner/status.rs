@@ -1,9 +1,10 @@
 //! Tests that the status claims only what members reported, and that a user can wait for its conditions.
 
 use zk_crd::{ConditionType, Reason};
-use zk_plan::{Digest, Plan, ServerStatus, Zxid};
+use zk_plan::{Digest, ServerStatus, Zxid};
 
 use crate::fake::{Fake, Quality, State, TICK, ensemble};
+use crate::planned::Plan;
 
 /// Status and reason of a condition.
 fn status_and_reason(planned: &Plan, kind: ConditionType) -> (&str, &str) {
@@ -25,9 +26,8 @@ fn states(planned: &Plan) -> Vec<String> {
 fn when_the_leader_is_the_wrong_one_it_alone_is_named() {
     let mut fake = Fake::settled(ensemble(3, 0));
     fake.member(1).store.data = 1;
-    fake.compares = false;
-    fake.member(2).mismatches = 4;
-    fake.member(3).mismatches = 4;
+    fake.member(2).see_mismatches(4);
+    fake.member(3).see_mismatches(4);
     let planned = fake.pass();
     assert_eq!(planned.status.divergent, 1);
     assert_eq!(states(&planned), ["divergent", "saw a digest mismatch", "saw a digest mismatch"]);
@@ -42,7 +42,7 @@ fn when_the_leader_is_the_wrong_one_it_alone_is_named() {
 #[test]
 fn a_mismatch_seen_names_no_member_divergent() {
     let mut fake = Fake::settled(ensemble(3, 0));
-    (fake.compares, fake.member(2).mismatches) = (false, 1);
+    fake.member(2).see_mismatches(1);
     let planned = fake.pass();
     assert_eq!(planned.status.divergent, 0);
     assert_eq!(status_and_reason(&planned, ConditionType::MembersConsistent), ("False", "MismatchSeen"));
@@ -220,7 +220,7 @@ fn only_a_lasting_election_is_an_outage_and_it_revives_no_mismatch() {
     for (ms_ago, expected) in [(500, &[][..]), (5000, &["NoLeader"])] {
         let mut observed = fake.observe();
         leave(&mut observed, ms_ago);
-        let status = zk_plan::plan(&fake.ensemble, &observed, fake.now).status;
+        let status = crate::planned::plan(&fake.ensemble, &observed, fake.now).status;
         assert_eq!(status.problems.iter().map(|it| &it.reason).collect::<Vec<_>>(), expected);
         assert_eq!(status.is_true(ConditionType::Available), expected.is_empty());
     }

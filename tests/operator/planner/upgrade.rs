@@ -2,7 +2,7 @@
 
 use zk_crd::{ConditionType, PAUSE, strict};
 use zk_plan::{
-    MemberId, Release, Revision, TransitionLevel, TransitionStage, Upgrade, UpgradeDelay, upgrade,
+    Ensemble, MemberId, Release, Revision, TransitionLevel, TransitionStage, Upgrade, UpgradeDelay, upgrade,
     was_upgrading,
 };
 
@@ -11,8 +11,9 @@ use crate::fake::{Fake, Quality, ensemble};
 /// An ensemble whose members run the template of an earlier operator.
 fn earlier() -> (Fake, Revision) {
     let mut fake = Fake::settled(ensemble(3, 1));
-    let release = Release::recorded(Some("0.0.9-0123456789"));
-    let old = Revision::by(&release, &fake.ensemble, TransitionStage::tls(TransitionLevel::Off));
+    let release = Release::recorded("0.4.9-0123456789");
+    let old =
+        Revision::by(&release, &Ensemble::from(&fake.ensemble), TransitionStage::tls(TransitionLevel::Off));
     fake.members.values_mut().for_each(|member| member.revision = old.clone());
     fake.joined.insert(old.clone());
     fake.target = old.clone();
@@ -40,8 +41,8 @@ fn an_ensemble_that_has_to_wait_goes_on_with_the_template_it_has() {
     let progressing = planned.status.condition(ConditionType::Progressing).expect("a condition");
     assert!(progressing.message.contains("waits until default/other is ready"), "{}", progressing.message);
     let observed = fake.observe();
-    assert_eq!(upgrade(&fake.ensemble, &observed), Upgrade::Due);
-    assert!(!was_upgrading(&fake.ensemble));
+    assert_eq!(upgrade(&Ensemble::from(&fake.ensemble), &observed), Upgrade::Due);
+    assert!(!was_upgrading(&Ensemble::from(&fake.ensemble)));
 }
 
 #[test]
@@ -49,15 +50,18 @@ fn an_ensemble_whose_turn_it_is_gets_the_new_template_member_by_member() {
     let (mut fake, _) = earlier();
     fake.run(5);
     let observed = fake.observe();
-    assert_eq!(upgrade(&fake.ensemble, &observed), Upgrade::Begun);
-    assert!(was_upgrading(&fake.ensemble));
+    assert_eq!(upgrade(&Ensemble::from(&fake.ensemble), &observed), Upgrade::Begun);
+    assert!(was_upgrading(&Ensemble::from(&fake.ensemble)));
     let planned = fake.run(100);
     assert_eq!(fake.restarted(), [101, 2, 3, 1]);
     assert!(fake.done());
     let rollout = &planned.status.rollout;
     assert_eq!(rollout.last_completed_release, Some(Release::own().to_string()));
     let observed = fake.observe();
-    assert_eq!((upgrade(&fake.ensemble, &observed), was_upgrading(&fake.ensemble)), (Upgrade::None, false));
+    assert_eq!(
+        (upgrade(&Ensemble::from(&fake.ensemble), &observed), was_upgrading(&Ensemble::from(&fake.ensemble))),
+        (Upgrade::None, false)
+    );
 }
 
 #[test]
@@ -70,35 +74,22 @@ fn a_change_of_the_resource_waits_for_no_other_ensemble() {
     assert!(fake.done());
 }
 
-/// Fault: the revision covered only the resource and not the operator's additions, so members never got a corrected hook.
-#[test]
-fn the_first_release_of_the_operator_is_known_by_its_revisions() {
-    let text = std::fs::read_to_string("examples/three-members.yaml").expect("the example");
-    let example = strict::read(&text).expect("an ensemble");
-    // As an operator of commit 8d58c3f prints it.
-    let first = Revision::by(&Release::recorded(None), &example, TransitionStage::tls(TransitionLevel::Off));
-    assert_eq!(first.as_str(), "6cd5dfe9c8");
-    assert_ne!(first, Revision::of(&example));
-}
-
 /// Fault: a new default changed these revisions too. All ensembles seemed edited and restarted at once, pinned ones included.
 #[test]
-fn new_defaults_do_not_change_the_revisions_of_the_first_release() {
+fn the_revisions_of_0_4_0_stay_the_same() {
+    let release = Release::recorded("0.4.0-391768c4b9");
     let protected =
         "tls: { client: { secretName: certs }, quorum: { secretName: certs } }, auth: { secretName: users }";
-    let tuned = "version: 0.1.0, config: { tickTime: '500' }, resources: { limits: { memory: 1Gi } }, podTemplate: { labels: { a: b } }";
-    // As an operator of commit 8d58c3f prints them.
-    for (spec, revision) in [("", "792d9337cd"), (protected, "874e6a943d-tls3"), (tuned, "7ebc71ce46")] {
+    let tuned = "version: 0.4.0, config: { tickTime: '500' }, resources: { limits: { memory: 1Gi } }, \
+                 podTemplate: { labels: { a: b } }, service: { type: NodePort }";
+    // As operator 0.4.0 prints them.
+    for (spec, revision) in [("", "8bf94a4a29"), (protected, "0f40b44c8d-tls3"), (tuned, "cad9c83c75")] {
         let text = format!(
             "apiVersion: zkensemble.dev/v1alpha1\nkind: ZkEnsemble\nmetadata: {{ name: zoo }}\nspec: {{ {spec} }}"
         );
         let ensemble = strict::read(&text).expect("an ensemble");
-        let step = if ensemble.spec.tls.is_some() { TransitionLevel::Required } else { TransitionLevel::Off };
-        assert_eq!(
-            Revision::by(&Release::recorded(None), &ensemble, TransitionStage::tls(step)).as_str(),
-            revision,
-            "{spec}"
-        );
+        let stage = TransitionStage::wanted(&ensemble);
+        assert_eq!(Revision::by(&release, &Ensemble::from(&ensemble), stage).as_str(), revision, "{spec}");
     }
 }
 
@@ -107,19 +98,12 @@ fn a_setting_that_goes_back_to_its_first_default_reaches_the_members() {
     let mut edited = ensemble(3, 0);
     let words = "conf,cons,crst,dirs,dump,envi,gtmk,isro,mntr,ruok,srst,srvr,stat,wchs";
     edited.spec.config.insert("4lw.commands.whitelist".to_owned(), words.to_owned());
-    assert_ne!(Revision::of(&edited), Revision::of(&ensemble(3, 0)));
+    assert_ne!(Revision::of(&Ensemble::from(&edited)), Revision::of(&Ensemble::from(&ensemble(3, 0))));
 }
 
 #[test]
-fn an_ensemble_of_the_first_release_is_one_that_waits_too() {
-    let mut fake = Fake::settled(ensemble(3, 0));
-    let old =
-        Revision::by(&Release::recorded(None), &fake.ensemble, TransitionStage::tls(TransitionLevel::Off));
-    fake.members.values_mut().for_each(|member| member.revision = old.clone());
-    fake.joined.insert(old.clone());
-    let rollout = &mut fake.ensemble.status.as_mut().expect("a status").rollout;
-    rollout.revision = old.to_string();
-    (rollout.last_completed, rollout.last_completed_release) = (Some(old.to_string()), None);
+fn a_pinned_or_paused_ensemble_keeps_its_template() {
+    let (mut fake, _) = earlier();
     fake.upgrade_delay = Some(UpgradeDelay::Pinned);
     fake.run(40);
     assert_eq!(fake.log, Vec::<String>::new());
@@ -133,12 +117,12 @@ fn an_ensemble_of_the_first_release_is_one_that_waits_too() {
 fn set_server_image(fake: &mut Fake, image: &str) -> Upgrade {
     fake.release = Release::with(image.parse().expect("an image"));
     let observed = fake.observe();
-    upgrade(&fake.ensemble, &observed)
+    upgrade(&Ensemble::from(&fake.ensemble), &observed)
 }
 
 #[test]
 fn another_repository_waits_for_its_turn_even_if_the_resource_names_a_version() {
-    for version in [None, Some("0.1.0")] {
+    for version in [None, Some("0.4.0")] {
         let mut zoo = ensemble(3, 0);
         zoo.spec.version = version.map(str::to_owned);
         let mut fake = Fake::settled(zoo);
@@ -159,7 +143,7 @@ fn another_repository_waits_for_its_turn_even_if_the_resource_names_a_version() 
 #[test]
 fn a_server_image_that_the_resource_overrides_restarts_no_member() {
     for (image, version, new) in
-        [(Some("own/zk:1"), None, "my-host/zk:2"), (None, Some("0.1.0"), "ghcr.io/zkensemble/zk-server:2")]
+        [(Some("own/zk:1"), None, "my-host/zk:2"), (None, Some("0.4.0"), "ghcr.io/zkensemble/zk-server:2")]
     {
         let mut zoo = ensemble(3, 0);
         (zoo.spec.image, zoo.spec.version) = (image.map(str::to_owned), version.map(str::to_owned));
@@ -173,10 +157,10 @@ fn a_server_image_that_the_resource_overrides_restarts_no_member() {
 #[test]
 fn a_pinned_ensemble_of_an_earlier_operator_moves_only_if_its_image_changes() {
     let (mut fake, _) = earlier();
-    fake.spec().version = Some("0.0.9".to_owned());
+    fake.spec().version = Some("0.4.9".to_owned());
     assert_eq!(set_server_image(&mut fake, "ghcr.io/zkensemble/zk-server"), Upgrade::Pinned);
     assert_eq!(set_server_image(&mut fake, "my-host/zk-server"), Upgrade::Due);
-    fake.spec().image = Some("ghcr.io/zkensemble/zk-server:0.0.9".to_owned());
+    fake.spec().image = Some("ghcr.io/zkensemble/zk-server:0.4.9".to_owned());
     assert_eq!(set_server_image(&mut fake, "my-host/zk-server"), Upgrade::Pinned);
 }
 
@@ -188,7 +172,7 @@ fn an_image_that_cannot_be_pulled_stops_one_member_until_the_value_is_corrected(
     fake.run(60);
     assert_eq!((fake.restarted().len(), fake.synced()), (1, 2));
     set_server_image(&mut fake, "my-host/zk-server");
-    assert!(was_upgrading(&fake.ensemble), "it keeps its turn, although it is not healthy");
+    assert!(was_upgrading(&Ensemble::from(&fake.ensemble)), "it keeps its turn, although it is not healthy");
     fake.run(100);
     assert!(fake.done(), "{:?}", fake.log);
 }

@@ -7,7 +7,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use zk_crd::{AutoExpandSpec, FENCE, LEAD, MOVE, REPLACE, RESYNC, ResyncPolicy};
-use zk_plan::{History, MemberId, Membership, Revision, Volume};
+use zk_plan::{Ensemble, History, MemberId, Membership, Revision, Volume};
 
 use crate::beginnings::{begin, new_ensemble};
 use crate::careless;
@@ -90,7 +90,7 @@ fn sicken(fake: &mut Fake, random: &mut Random) {
     }
     let member = fake.members.get_mut(&random.pick(&ids)).expect("it exists");
     match random.below(8) {
-        0 | 1 => (member.store.data, member.store.is_copy) = (1 + random.below(2), false),
+        0 | 1 => member.store.data = 1 + random.below(2),
         2 => member.mismatches += 1,
         3 => member.store.disk_low = true,
         4 => member.store.disk_critical = true,
@@ -106,7 +106,7 @@ fn sicken(fake: &mut Fake, random: &mut Random) {
 fn heal(fake: &mut Fake) {
     for member in fake.members.values_mut() {
         (member.store.data, member.mismatches, member.config_version) = (0, 0, 0);
-        (member.store.disk_low, member.store.disk_critical, member.store.is_copy) = (false, false, false);
+        (member.store.disk_low, member.store.disk_critical) = (false, false);
         (member.epoch_files_error, member.rotten, member.faults) = (None, false, Vec::new());
     }
     for store in fake.shelf.values_mut() {
@@ -165,7 +165,7 @@ fn edit(fake: &mut Fake, random: &mut Random) {
     }
     if random.one_in(80) {
         let rule = if random.one_in(2) { &mut fake.forbidden } else { &mut fake.over_quota };
-        *rule = random.one_in(2).then(|| Revision::of(&fake.ensemble)).into_iter().collect();
+        *rule = random.one_in(2).then(|| Revision::of(&Ensemble::from(&fake.ensemble))).into_iter().collect();
     }
     if random.one_in(80) {
         fake.spec().tls = random.pick(&[None, Some("a"), Some("b")]).map(quorum_tls);

@@ -1,12 +1,10 @@
 //! Records what each reconcile observes in the [`History`].
 //!
-//! A member has *joined* if it is synced with the leader and has caught up. It *serves* if it also gets clients. `uid` identifies
-//! its pod, and `boot_id` one run of its process. A *mismatch* is a digest from the leader that differs from the member's own.
+//! `uid` identifies a member's pod, and `boot_id` one run of its process.
 
 use std::collections::BTreeMap;
 
 use k8s_openapi::jiff::Timestamp;
-use zk_crd::ZkEnsemble;
 
 use super::{
     Disk, FaultSighting, Growing, History, Joined, MemberFault, Mismatches, NO_LEADER_GRACE_SECONDS,
@@ -16,6 +14,7 @@ use crate::observation::consistency::Consistency;
 use crate::observation::observed::{Observed, Process, Volume};
 use crate::observation::server_status::has_faulty_files;
 use crate::observation::view::{EnsembleView, Leadership, MemberHealth, MemberView};
+use crate::planner_memory::Ensemble;
 
 /// Seconds that a voter gets to fill a new volume with the leader's data. A hibernation, which stops all members, waits that
 /// long.
@@ -24,9 +23,8 @@ const FILL_SECONDS: i64 = 300;
 type Volumes = BTreeMap<MemberId, Volume>;
 
 impl Observed {
-    /// Updates [`Observed::history`] with this observation. An *adapter*, the code that runs the planner on a platform such as
-    /// Kubernetes, calls it once in each reconcile, before [`crate::plan()`].
-    pub fn update_history(&mut self, ensemble: &ZkEnsemble, now: Timestamp) {
+    /// Updates [`Observed::history`] with this observation. An adapter calls it once in each reconcile, before [`crate::plan()`].
+    pub fn update_history(&mut self, ensemble: &Ensemble, now: Timestamp) {
         let mut history = self.history.clone();
         let view = EnsembleView::new(ensemble, self);
         history.record(&view, now);

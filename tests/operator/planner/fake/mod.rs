@@ -27,8 +27,8 @@ use zk_member_api::{LogPosition, RetainedDataStatus};
 use zk_plan::status::events::{AnnouncedEvents, EventNotice};
 use zk_plan::status::summary;
 use zk_plan::{
-    AdmissionRefusal, Certificate, History, MemberId, Membership, NodeCapacity, Observed, Plan, Release,
-    Reloaded, ResyncPhase, Revision, ServerStatus, Timestamp, TransitionStage, UpgradeDelay, Volume, plan,
+    AdmissionRefusal, Certificate, Ensemble, History, MemberId, Membership, NodeCapacity, Observed, Release,
+    Reloaded, ResyncPhase, Revision, ServerStatus, Timestamp, TransitionStage, UpgradeDelay, Volume,
 };
 
 use self::absences::Absences;
@@ -37,6 +37,7 @@ pub(crate) use self::clock::OUTAGE_SECONDS;
 pub(crate) use self::disks::Disks;
 pub(crate) use self::origin::{Mutant, OldVoters, Origin};
 pub(crate) use self::settings::REFUSED;
+use crate::planned::{Plan, plan};
 
 /// Seconds a tick of the fake lasts.
 pub(crate) const TICK: i64 = 2;
@@ -76,8 +77,6 @@ pub(crate) enum State {
 pub(crate) struct Store {
     /// Which data it holds: members with the same number hold the same.
     pub(crate) data: u64,
-    /// Whether it has that data from a leader.
-    pub(crate) is_copy: bool,
     /// Whether it has no history, and therefore no vote.
     pub(crate) no_history: bool,
     /// Whether it votes with an empty history.
@@ -158,7 +157,7 @@ pub(crate) struct FakeMember {
     pub(crate) restarts: u32,
     /// When it was last killed for lack of memory.
     pub(crate) oom_killed_at: Option<Timestamp>,
-    /// Its memory limit in bytes. None for a server that reports none.
+    /// Its memory limit in bytes. None if it may use all of its node.
     pub(crate) memory_limit: Option<u64>,
     pub(crate) created_at: Timestamp,
     /// Transactions behind; caught up by ten a tick.
@@ -179,7 +178,7 @@ pub(crate) struct FakeMember {
     pub(crate) rotten: bool,
     /// The faults that its self-check found.
     pub(crate) faults: Vec<String>,
-    /// Those of the files before its last resync. Earlier releases report them until the next self-check.
+    /// Those of the files before its last resync. A check that began before the resync may still report them.
     pub(crate) old_faults: Vec<String>,
     /// The settings in force, and whether it refuses its present file.
     pub(crate) settings: Reloaded,
@@ -195,6 +194,14 @@ pub(crate) struct FakeMember {
     unusable_ticks: u32,
     /// Falsifies the server status that it reports.
     pub(crate) lie: Option<fn(&mut ServerStatus)>,
+}
+
+impl FakeMember {
+    /// Lets it report mismatches, and no join since its start that would have compared its data.
+    pub(crate) fn see_mismatches(&mut self, count: u64) {
+        self.mismatches = count;
+        self.lie = Some(|server_status| server_status.absences.clear());
+    }
 }
 
 pub(crate) struct Fake {
@@ -222,12 +229,7 @@ pub(crate) struct Fake {
     pub(crate) memory_limits: BTreeMap<Revision, u64>,
     /// Ticks for which Kubernetes leaves a pod on a lost node before it tells the pod to go.
     pub(crate) toleration: u32,
-    /// Whether the servers reload settings.
-    pub(crate) reloads: bool,
-    /// Whether the servers compare their data, and report all fields of the status. If false, they only count the digests in their
-    /// logs that do not fit the data.
-    pub(crate) compares: bool,
-    /// Those settings in the `zoo.cfg` of each revision.
+    /// The settings that servers reload, in the `zoo.cfg` of each revision.
     files: BTreeMap<Revision, Reloaded>,
     /// Secrets that do not exist, even if the resource names them.
     pub(crate) missing_secrets: Vec<String>,
@@ -331,8 +333,6 @@ impl Fake {
             data_bytes: 0,
             memory_limits: BTreeMap::new(),
             toleration: 0,
-            reloads: true,
-            compares: true,
             files: BTreeMap::new(),
             missing_secrets: Vec::new(),
             certificates: BTreeMap::new(),
@@ -410,7 +410,7 @@ impl Fake {
 
     /// Deletes the record of the members. The adapter takes that of the status.
     pub(crate) fn delete_record(&mut self) {
-        self.recorded = Membership::published(&self.ensemble);
+        self.recorded = Ensemble::from(&self.ensemble).memory.configuration;
     }
 
     /// Sets an annotation.
@@ -426,10 +426,10 @@ impl Fake {
     pub(crate) fn edit(&mut self, snap_count: u32, quality: Quality) -> Revision {
         self.spec().config.insert("snapCount".to_owned(), snap_count.to_string());
         for stage in TransitionStage::all() {
-            self.quality.insert(Revision::at(&self.ensemble, stage), quality);
+            self.quality.insert(Revision::at(&Ensemble::from(&self.ensemble), stage), quality);
         }
         self.record_memory_limit();
-        Revision::of(&self.ensemble)
+        Revision::of(&Ensemble::from(&self.ensemble))
     }
 
     /// Sets the memory limit, which makes a new template.
@@ -445,8 +445,10 @@ impl Fake {
         if let Some(bytes) = limits
             .and_then(|limits| u64::try_from(zk_crd::thousandths(&limits.get("memory")?.0)?.1 / 1000).ok())
         {
-            self.memory_limits
-                .extend(TransitionStage::all().map(|stage| (Revision::at(&self.ensemble, stage), bytes)));
+            self.memory_limits.extend(
+                TransitionStage::all()
+                    .map(|stage| (Revision::at(&Ensemble::from(&self.ensemble), stage), bytes)),
+            );
         }
     }
 
@@ -480,7 +482,7 @@ impl Fake {
 
     /// The revision that the resource and the operator ask for.
     pub(crate) fn revision(&self) -> Revision {
-        Revision::by(&self.release, &self.ensemble, TransitionStage::wanted(&self.ensemble))
+        Revision::by(&self.release, &Ensemble::from(&self.ensemble), TransitionStage::wanted(&self.ensemble))
     }
 
     /// Whether every member asked for exists, runs the present template and is synced, and no other member does.
@@ -538,6 +540,15 @@ impl Fake {
             assert_eq!((&planned.steps, &planned.status), (&again.steps, &again.status), "planning is pure");
         }
         self.check_progress(&planned);
+        let stored = zk_plan::PlannerMemory {
+            reported: planned.memory.reported.clone(),
+            ..zk_plan::PlannerMemory::read(&planned.status)
+        };
+        assert!(
+            stored == planned.memory || self.origin.mutant.is_some(),
+            "the status stores all of {:?}",
+            planned.memory
+        );
         self.check_requests(&planned.status);
         causes::check_memory(&observed, &planned, self.now);
         if self.audits {
