@@ -37,6 +37,18 @@ fn warning(ensemble: &ZkEnsemble, survivor: &str) -> anyhow::Result<String> {
         );
     }
 
+    // Only a voter can lead, so the operator would never carry out such a request.
+    let observer = status.members.iter().find(|other| !other.voter && other.zxid.is_some());
+    if let Some(observer) = observer
+        && (!survivor.voter || survivor.zxid.is_none())
+    {
+        let observer = Plain(&observer.name);
+        bail!(
+            "{name} is no voter with data. If only the observer {observer} has data, first copy its files to a voter: see \"Only an \
+             observer has the data\" in the runbook"
+        );
+    }
+
     let mut text = format!("{} goes on from the data of {name}.\n\n", ensemble.name());
     for other in &status.members {
         // Writing to a String cannot fail.
@@ -246,6 +258,17 @@ mod tests {
     fn a_member_without_data_is_refused_with_the_right_command() {
         let error = warning(&ensemble("False"), "1").expect_err("refused").to_string();
         assert!(error.ends_with("recover zoo zoo-1`"), "{error}");
+    }
+
+    /// Fault: both requests were accepted, and then waited for an hour.
+    #[test]
+    fn an_observer_and_an_empty_voter_beside_it_are_refused() {
+        let mut zoo = ensemble("False");
+        zoo.status.as_mut().expect("a status").members[1].voter = false;
+        for survivor in ["zoo-0", "zoo-1"] {
+            let error = warning(&zoo, survivor).expect_err("refused").to_string();
+            assert!(error.contains("only the observer zoo-1 has data"), "{error}");
+        }
     }
 
     #[test]

@@ -157,6 +157,29 @@ def test_two_lost_nodes_take_one_command(operator, namespace, are_zones, story, 
 
 
 @pytest.mark.timeout(600)
+def test_the_data_of_an_observer_outlasts_the_loss_of_all_voters(operator, namespace, tmp_path):
+    """Fault: the status advised a backup, and no command ended the wait."""
+    zoo = ZkEnsemble(namespace, observers=1).apply().wait_rolled_out()
+    with client(zoo.address()) as zk:
+        zk.create("/only-copy", b"value")
+    wait_healed(zoo)
+    voters = [f"zoo-{index}" for index in range(3)]
+    namespace.kubectl("delete", "pvc", "--wait=false", *(f"data-{pod}" for pod in voters))
+    namespace.kubectl("delete", "pod", *voters)
+
+    section = "Only an observer has the data"
+    wait_shown(zoo, "the observer zoo-observer-0", section, timeout_s=180)
+    page = Runbook(zoo, tmp_path)
+    page.run(section, "tar c", POD="zoo-observer-0")
+    page.run(section, "delete pod")
+    obey(zoo, "recover zoo zoo-0")
+
+    wait_healed(zoo)
+    with client(zoo.address()) as zk:
+        assert zk.get("/only-copy")[0] == b"value"
+
+
+@pytest.mark.timeout(600)
 @pytest.mark.parametrize("count", [1, 2], ids=["one", "two"])
 @WATCHES_NODES
 def test_volumes_that_cannot_be_mounted_take_one_command(operator, namespace, count):

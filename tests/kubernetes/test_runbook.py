@@ -26,6 +26,7 @@ from zkharness.servers import member_facts, wait_until
 from zkharness.volumes import VOLUMES, Volume
 
 RUN_ELSEWHERE = {
+    **dict.fromkeys(COMMANDS["Only an observer has the data"], "test_one_command.py runs it from the page"),
     'kubectl taint node "$NODE" node.kubernetes.io/out-of-service=nodeshutdown:NoExecute': "test_one_command.py runs it from the page",
     'kubectl zk acknowledge "$ENSEMBLE" -n "$NAMESPACE"': "test_clone.py runs it from the page",
     'kubectl zk resize "$ENSEMBLE" -n "$NAMESPACE" --replicas 3': "test_alerts.py runs it from the page",

@@ -53,11 +53,18 @@ impl RefusedExpansions {
                 awaits_pod: holds(pvc, "FileSystemResizePending")
                     .and_then(|condition| Some(condition.last_transition_time.as_ref()?.0)),
                 is_deleted: pvc.metadata.deletion_timestamp.is_some(),
+                names_source: names_source(pvc),
             };
             Some((id, volume))
         };
         pvcs.iter().filter_map(volume).collect()
     }
+}
+
+fn names_source(pvc: &PersistentVolumeClaim) -> bool {
+    let Some(spec) = &pvc.spec else { return false };
+    let names_volume = spec.volume_name.as_ref().is_some_and(|name| !name.is_empty());
+    names_volume || spec.selector.is_some() || spec.data_source.is_some() || spec.data_source_ref.is_some()
 }
 
 /// The PVCs that a StatefulSet created for the pod called `pod`.

@@ -212,6 +212,8 @@ pub struct Volume {
     pub awaits_pod: Option<Timestamp>,
     /// Whether its PVC is deleted. The platform removes the volume when no pod uses it.
     pub is_deleted: bool,
+    /// Whether its PVC asks for an existing volume or for a copy of one. A bound PVC always names its volume.
+    pub names_source: bool,
 }
 
 /// Seconds until the operator withdraws a request for more space than the resource asks for, if the volume did not
@@ -346,7 +348,7 @@ impl std::fmt::Display for UpgradeDelay {
                 "the template of the new operator comes with the next rollout, because spec.version or spec.image is set",
             ),
             Self::Paused => f.write_str("the template of the new operator waits while the ensemble is paused"),
-            Self::Unhealthy => f.write_str("the template of the new operator waits until the ensemble is ready"),
+            Self::Unhealthy => f.write_str("the template of the new operator waits until the ensemble is ready and not degraded"),
             Self::Starting => f.write_str("the template of the new operator waits: the operator has just started"),
             Self::After { other: (namespace, name) } => {
                 write!(f, "the template of the new operator waits until {namespace}/{name} is ready with it: see `kubectl zk status -n {namespace} {name}`")

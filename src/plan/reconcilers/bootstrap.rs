@@ -16,6 +16,7 @@ use k8s_openapi::jiff::Timestamp;
 use zk_crd::ZkEnsemble;
 use zk_member_api::{MemberData, Zxid};
 
+use super::recovery::{advice_on_observer, observer_with_only_copy};
 use super::requests::survivor;
 use crate::layout::Layout;
 use crate::membership::{MemberId, Membership};
@@ -52,6 +53,12 @@ fn predates_resource(ensemble: &ZkEnsemble, claim: &Volume) -> bool {
     ensemble.metadata.creation_timestamp.as_ref().is_some_and(|created| claim.created_at < created.0)
 }
 
+/// Whether a PVC that has no volume yet may get one with data. Times are whole seconds, so a user's PVC from the same
+/// `kubectl apply` as the resource may not be older than that.
+fn may_bind_to_data(ensemble: &ZkEnsemble, claim: &Volume) -> bool {
+    predates_resource(ensemble, claim) || claim.names_source
+}
+
 /// The voters that a new ensemble begins without, as when one zone takes no pods. Their PVCs have never had a volume, so they
 /// have no data. The list is empty unless the other voters are a quorum.
 pub(crate) fn unprovisioned_voters(
@@ -67,11 +74,10 @@ pub(crate) fn unprovisioned_voters(
         return Vec::new();
     }
 
-    // The capacity of a PVC is 0 until it has a volume. An older PVC is from a user, and may wait for the copy of a
-    // VolumeSnapshot.
+    // The capacity of a PVC is 0 until it has a volume.
     let is_unbound = |claim: &Volume| {
         let age = now.duration_since(claim.created_at).as_secs();
-        claim.capacity == 0 && !predates_resource(ensemble, claim) && age >= BINDING_SECONDS
+        claim.capacity == 0 && !may_bind_to_data(ensemble, claim) && age >= BINDING_SECONDS
     };
     let unprovisioned = view.ids(|member| {
         let has_claim = observed.volumes.contains_key(&member.id);
@@ -136,12 +142,12 @@ impl Bootstrap<'_> {
             return format!("{member} has yet to answer, and its volume may have data: make its pod start");
         }
 
-        let has_older_claim =
-            self.observed.volumes_of(member.id).any(|claim| predates_resource(self.ensemble, claim));
-        if has_older_claim && is_stuck {
+        let awaits_data =
+            self.observed.volumes_of(member.id).any(|claim| may_bind_to_data(self.ensemble, claim));
+        if awaits_data && is_stuck {
             return format!(
-                "{member} has yet to answer, and its PVC is older than this resource, so it may get a volume with data: let the PVC \
-                 bind, or delete the PVC and the pod"
+                "{member} has yet to answer, and its PVC is older than this resource or names its source, so it may get a volume with \
+                 data: let the PVC bind, or delete the PVC and the pod"
             );
         }
         format!("{member} has yet to answer")
@@ -299,6 +305,10 @@ impl Bootstrap<'_> {
         if self.view.leader().is_some() {
             return "the voters copy the data of their first leader".to_owned();
         }
+        if let Some(observer) = observer_with_only_copy(self.view) {
+            return advice_on_observer(observer);
+        }
+
         let having: Vec<&MemberView<'_>> =
             self.view.all().filter(|member| member.data.has_history()).collect();
         let pods = self.view.names.list(having.iter().map(|member| member.id));

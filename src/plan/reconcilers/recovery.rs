@@ -30,7 +30,7 @@ use crate::membership::MemberId;
 use crate::observation::history::NO_LEADER_GRACE_SECONDS;
 use crate::observation::loss::Loss;
 use crate::observation::observed::Process;
-use crate::observation::view::{Leadership, MemberHealth, MemberView};
+use crate::observation::view::{EnsembleView, Leadership, MemberHealth, MemberView};
 use crate::step::Step;
 use crate::template::objects::{CONFIG_DIR, CONTAINER};
 
@@ -399,6 +399,12 @@ impl<'a> VoteWait<'a> {
         )
     }
 
+    /// Whether a user has fenced an absent voter. To take that back ends the wait without a loss.
+    fn awaits_fenced_voter(&self, context: &ReconcileContext<'_>) -> bool {
+        let fenced = requests::fence(context.ensemble).unwrap_or_default();
+        self.absent.iter().any(|id| fenced.contains(id))
+    }
+
     /// Whether a restart of the absent voters no longer explains the wait.
     fn is_overdue(&self, context: &ReconcileContext<'_>) -> bool {
         // A voter that is about to answer has a pod that is yet to be created, or that runs or stops on a node that works.
@@ -456,6 +462,23 @@ pub(crate) fn newest(context: &ReconcileContext<'_>) -> Option<MemberId> {
     Some(id)
 }
 
+/// The observer with the newest data, if no voter that answers has any.
+pub(crate) fn observer_with_only_copy<'a>(view: &'a EnsembleView<'a>) -> Option<&'a MemberView<'a>> {
+    if view.voters().any(|voter| voter.log_end().is_some()) {
+        return None;
+    }
+    let usable = view.all().filter(|member| !member.unusable() && lasting_history(member).is_some());
+    usable.max_by_key(|observer| observer.log_end())
+}
+
+/// An observer cannot lead, and without a leader no reconfiguration can give it a vote.
+pub(crate) fn advice_on_observer(observer: &MemberView<'_>) -> String {
+    format!(
+        "the observer {observer} has the only data that is left, so keep its PVC: copy its files to a voter, as \"Only an observer has \
+         the data\" in the runbook describes"
+    )
+}
+
 /// Whether the backups have a transaction that the voter with the newest data lacks.
 pub(crate) fn backups_are_newer(context: &ReconcileContext<'_>) -> bool {
     let backup = context.ensemble.memory.backup.as_ref();
@@ -466,7 +489,16 @@ pub(crate) fn backups_are_newer(context: &ReconcileContext<'_>) -> bool {
 
 /// Describes the [`VoteWait`], and adds the command that ends it once it is overdue.
 fn advice_on_wait(context: &ReconcileContext<'_>) -> Option<String> {
-    let wait = VoteWait::find(context)?.describe(context);
+    let wait = VoteWait::find(context)?;
+    let awaits_fenced_voter = wait.awaits_fenced_voter(context);
+    let wait = wait.describe(context);
+    if awaits_fenced_voter {
+        let (zk, name) = (context.ensemble.plugin(), context.ensemble.name());
+        return Some(format!(
+            "{wait}: if the data of the fenced members is right, run `{zk} unfence {name}`"
+        ));
+    }
+
     Some(match trust_command(context) {
         Some(trust) => format!("{wait}: to go on without those writes and keep all volumes, run `{trust}`"),
         None => wait,
@@ -491,9 +523,12 @@ pub(crate) fn advice(context: &ReconcileContext<'_>) -> Option<String> {
         None if lost.len() < context.view.membership.voters.len() => {
             "bring back the other voters, which may still have theirs".to_owned()
         }
-        None => {
-            format!("if it is gone for good, restore a backup into a new ensemble: see `{zk} backups {name}`")
-        }
+        None => match observer_with_only_copy(context.view) {
+            Some(observer) => advice_on_observer(observer),
+            None => format!(
+                "if it is gone for good, restore a backup into a new ensemble: see `{zk} backups {name}`"
+            ),
+        },
     };
     Some(format!("the data of {} is not available: {way}", context.pods(lost)))
 }

@@ -246,7 +246,10 @@ impl Advisor<'_> {
         let all_are_lost = recovery::lost_majority(self.context)?.len() == view.membership.voters.len();
         // `migrated_volumes`: the data may be intact, and unusable only because it has the member ids of a migration from another
         // ensemble, and the resource was created again without them. The remedy is then to correct the resource.
-        if !all_are_lost || migrated_volumes(view).is_some() {
+        if !all_are_lost
+            || migrated_volumes(view).is_some()
+            || recovery::observer_with_only_copy(view).is_some()
+        {
             return None;
         }
         self.plugin("To choose a backup for a new ensemble", "backups", None)

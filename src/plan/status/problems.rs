@@ -61,6 +61,9 @@ fn missing_data(context: &ReconcileContext<'_>) -> String {
         if recovery::backups_are_newer(context) {
             text.push_str(". The backups have later writes than the other voters");
         }
+        if let Some(observer) = recovery::observer_with_only_copy(context.view) {
+            text = format!("{text}, but {}", recovery::advice_on_observer(observer));
+        }
         return text + &wait.unwrap_or_default();
     }
     if let Some(wait) = wait {

@@ -41,13 +41,15 @@ fn the_members_on_disk_count_and_not_those_of_a_new_resource() {
 /// Fault: only voters were asked, so they began empty while an observer had the last copy.
 #[test]
 fn no_member_begins_empty_while_any_member_has_data() {
-    for holder in [2, 101] {
+    for (holder, wait) in
+        [(2, "only the volumes of zoo-2 have data"), (101, "the observer zoo-101 has the only data")]
+    {
         let mut fake = over_old_volumes(Fake::new(ensemble(3, 1)), 3, &[holder]);
         fake.pass();
         fake.member(holder).unreachable = 20;
         assert_eq!(fake.run(10).summary, format!("zoo-{holder} has yet to answer"));
         let waits = fake.run(50).summary.clone();
-        assert!(waits.starts_with(&format!("only the volumes of zoo-{holder} have data")), "{waits}");
+        assert!(waits.starts_with(wait), "{waits}");
         assert_eq!(fake.admin_actions(), [""; 0]);
     }
 }
@@ -147,6 +149,19 @@ fn the_wait_for_an_unbound_pvc_of_a_user_names_its_cause() {
     let summary = fake.run(60).summary.clone();
 
     assert!(summary.contains("its PVC is older than this resource"), "{summary}");
+    assert_eq!(fake.admin_actions(), [""; 0]);
+}
+
+/// Fault: the PVC was of the same second as the resource, so the ensemble began empty after 30 s.
+#[test]
+fn an_unbound_pvc_that_names_its_volume_is_awaited() {
+    let mut fake = Fake::new(ensemble(3, 0));
+    lose_zone(&mut fake, &[MemberId(3)]);
+    fake.volumes.get_mut(&MemberId(3)).expect("a claim").names_source = true;
+
+    let summary = fake.run(60).summary.clone();
+
+    assert!(summary.contains("may get a volume with data"), "{summary}");
     assert_eq!(fake.admin_actions(), [""; 0]);
 }
 

@@ -1,6 +1,6 @@
 //! Members that start on restored or copied files, and wait for an absent voter.
 
-use zk_crd::{ConditionType, RECOVER};
+use zk_crd::{ConditionType, FENCE, RECOVER};
 use zk_plan::status::text::text;
 use zk_plan::{MemberId, ResyncPhase};
 
@@ -82,6 +82,37 @@ fn an_empty_member_beside_a_voter_that_stays_down_gets_the_command_too() {
     fake.run(50);
     assert!(text(&fake.ensemble, &[], fake.now).contains("zoo-2 does not vote until zoo-3 is back"));
     assert_eq!(fake.next_command(), Some(trust(&["zoo-2"])));
+}
+
+/// Fault: the status called the waiting members corrupt, and its conditions advised `recover` and `trust`.
+#[test]
+fn members_that_wait_for_a_fenced_voter_need_only_its_unfencing() {
+    let mut fake = Fake::settled(ensemble(3, 0));
+    fake.annotate(FENCE, "[3]");
+    fake.run(10);
+    for id in [1, 2] {
+        fake.copy_files(MemberId(id));
+        fake.member(id).store.until = Some(77);
+    }
+
+    let status = fake.run(60).status;
+    let available = &status.condition(ConditionType::Available).expect("it is computed").message;
+    assert!(available.contains("until zoo-3 is back") && available.contains("unfence zoo"), "{available}");
+    let shown = text(&fake.ensemble, &[], fake.now);
+    assert!(!shown.contains("cannot use") && !available.contains("trust"), "{shown}\n{available}");
+    assert_eq!(fake.next_command().as_deref(), Some("kubectl zk unfence zoo"));
+}
+
+/// Fault: the status advised a backup, and never named the observer.
+#[test]
+fn the_status_names_an_observer_that_has_the_only_copy() {
+    let mut fake = Fake::settled(ensemble(3, 1));
+    (1..=3).for_each(|id| fake.wipe(MemberId(id)));
+
+    fake.run(60);
+
+    let shown = text(&fake.ensemble, &[], fake.now);
+    assert!(shown.contains("Only an observer has the data") && !shown.contains("backups"), "{shown}");
 }
 
 #[test]

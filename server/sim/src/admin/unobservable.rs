@@ -24,6 +24,10 @@ pub(super) enum UnobservableFault {
     /// whose observer has not been started.
     #[expect(dead_code, reason = "the list is complete, although no plan has this fault")]
     OnlyAnAbsentObserverHasIt,
+    /// Kubernetes gives a new PVC a volume that it calls free, and that has old data. If the ensemble has begun without that
+    /// voter, no member had read the volume.
+    #[expect(dead_code, reason = "the list is complete, although no plan has this fault")]
+    FreeVolumeHasData,
     /// A person gives up writes twice, on members that have nothing in common. No member knows of both decisions, so only the
     /// clock orders them, in the steps of [`zk_jute::epochs::skip_epochs`].
     #[expect(dead_code, reason = "the list is complete, although no plan has this fault")]

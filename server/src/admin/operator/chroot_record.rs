@@ -165,7 +165,7 @@ pub(super) fn closed() -> Vec<Acl> {
 }
 
 /// The directory of the records, if it has been closed since its creation: then only super users have created its children. Under a
-/// Java leader or an earlier release, any client could create that directory.
+/// Java leader, any client could create that directory.
 fn directory(tree: &DataTree) -> Option<Node<'_>> {
     let is_closed = |node: &Node<'_>| node.stat().aversion == 0 && tree.acl(*node)[..] == closed()[..];
     tree.node(CHROOTS_NODE)

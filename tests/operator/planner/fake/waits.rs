@@ -23,7 +23,7 @@ impl Fake {
         takes_calls(member) && takes_calls(other) && understand(&member.revision, &other.revision)
     }
 
-    /// The voters that have not reported to the member, if one of them may have a commit that the others lack.
+    /// The voters that have not reported to the member or withhold their data, if one of them may have a commit that the others lack.
     fn awaited_by(&self, id: MemberId) -> Vec<MemberId> {
         let (member, members) = (&self.members[&id], self.wanted());
         let reporter = |other: &MemberId| self.members.get(other).filter(|it| self.hears(member, it));
@@ -37,7 +37,16 @@ impl Fake {
         if meets_every_quorum || hears_leader {
             return Vec::new();
         }
-        others().filter(|other| reporter(other).is_none()).collect()
+
+        // A fenced voter reports what it has, and cannot lead with it.
+        let has_candidate = others()
+            .filter_map(|other| reporter(&other))
+            .any(|it| is_intact(it) && it.store.fenced.is_none());
+        let is_older_copy = member.store.is_unverified && member.store.until.is_some();
+        let withholds_more = |it: &FakeMember| {
+            is_older_copy && !has_candidate && it.store.fenced.is_some() && it.store.until.is_none()
+        };
+        others().filter(|other| reporter(other).is_none_or(withholds_more)).collect()
     }
 
     /// Members with copied files become ordinary voters once no voter is awaited.
