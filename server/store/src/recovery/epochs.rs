@@ -13,10 +13,11 @@
 //!   epoch.
 //! - The accepted epoch is lower than the current one or than the log's: an upstream server wrote it so (ZOOKEEPER-4781). It is
 //!   raised, because a promise can only have been higher.
+//! - Both are lower than the log's: the files of an older backup have replaced them. Both become the epoch of the last zxid.
 //!
 //! Any other loss is refused: with a guess too low this member would help elect a leader without committed history, with
-//! one too high it would be elected itself. A current epoch that lags the log is legal and never raised
-//! (ZOOKEEPER-2354).
+//! one too high it would be elected itself. Beside an accepted epoch that reaches the log's, a current epoch that lags the log is
+//! legal and never raised (ZOOKEEPER-2354).
 
 use zk_jute::{Epoch, Zxid};
 
@@ -185,7 +186,17 @@ fn judge(
         }
     };
 
-    let (least_accepted, why) = if logged > current {
+    // With the old current epoch, this member would vote for a candidate that lacks its transactions.
+    let are_files_older_than_log = accepted < logged && current < logged;
+    let current = if are_files_older_than_log {
+        let why = "both epoch files are older than the log, so this is the epoch of the last zxid";
+        writes.push(EpochWrite { name: CURRENT_EPOCH, value: logged, change: EpochChange::Derived(why) });
+        logged
+    } else {
+        current
+    };
+
+    let (least_accepted, why) = if are_files_older_than_log || logged > current {
         (logged, "it was lower than the epoch of the last logged zxid")
     } else {
         (current, "it was lower than the current epoch")
@@ -222,7 +233,8 @@ mod tests {
     #[test]
     fn accepted_is_raised_to_current_and_to_the_logs_epoch() {
         assert_eq!(values(judge(holds(3), holds(5), Epoch::new(2), true)), (5, 5));
-        assert_eq!(values(judge(holds(3), holds(2), Epoch::new(6), true)), (6, 2));
+        assert_eq!(values(judge(holds(3), holds(2), Epoch::new(6), true)), (6, 6));
+        assert_eq!(values(judge(holds(6), holds(2), Epoch::new(6), true)), (6, 2));
         assert_eq!(values(judge(holds(3), holds(5), Epoch::ZERO, false)), (5, 5));
     }
 

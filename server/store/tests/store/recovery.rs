@@ -352,7 +352,19 @@ fn accepted_below_current_or_below_the_log_is_raised_on_disk() {
     write(&disk, "acceptedEpoch", b"0");
     write(&disk, "currentEpoch", b"0");
     let (_, found) = recovered(&disk);
-    assert_eq!((found.accepted, found.current), (Epoch::new(1), Epoch::ZERO), "current is never raised");
+    assert_eq!(
+        (found.accepted, found.current),
+        (Epoch::new(1), Epoch::new(1)),
+        "both are older than the log"
+    );
+    forget_hard_state(&disk);
+    write(&disk, "currentEpoch", b"0");
+    let (_, found) = recovered(&disk);
+    assert_eq!(
+        (found.accepted, found.current),
+        (Epoch::new(1), Epoch::ZERO),
+        "a synchronization was interrupted"
+    );
 }
 
 #[test]
