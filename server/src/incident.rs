@@ -76,9 +76,10 @@ fn ensemble(command: &Incident<MembersArgs>) -> anyhow::Result<Ensemble> {
     let token_file =
         args.token_file.as_ref().or(config.as_ref().and_then(|config| config.admin.acts_token_file.as_ref()));
     let token = token_file.map(|file| {
-        zk_text::file::read(file).with_context(|| format!("cannot read the token in {}", file.display()))
+        zk_text::file::read_token(file)
+            .with_context(|| format!("cannot read the token in {}", file.display()))
     });
-    let token = token.transpose()?.map(|token| token.trim().to_owned());
+    let token = token.transpose()?;
     ensure!(
         token.is_some() || args.members.is_empty() || reads_files || !command.needs_token(),
         "this command needs the token of admin.actsTokenFile: name that file with --token-file"

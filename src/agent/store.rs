@@ -118,7 +118,8 @@ impl Access {
             if let Some(file) = file {
                 secrets.insert(
                     field,
-                    zk_text::file::read(&file).with_context(|| format!("cannot read {}", file.display()))?,
+                    zk_text::file::read_secret(&file)
+                        .with_context(|| format!("cannot read {}", file.display()))?,
                 );
             }
         }
@@ -161,8 +162,13 @@ impl Access {
             Origin::Command(secrets) => return Ok(secrets.clone()),
         };
         let read = |(field, secret): (&'static str, zk_crd::SecretKey)| {
-            let value =
-                zk_text::file::read(root.join(SECRETS).join(field)).unwrap_or_default().trim().to_owned();
+            let value = match zk_text::file::read_secret(root.join(SECRETS).join(field)) {
+                Ok(text) => text.trim().to_owned(),
+                Err(error) if error.kind() == std::io::ErrorKind::NotFound => String::new(),
+                Err(error) => {
+                    return Err((field, format!("{} of the Secret {}: {error}", secret.key, secret.name)));
+                }
+            };
             match value.is_empty() {
                 true => Err((
                     field,

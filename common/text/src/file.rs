@@ -1,19 +1,24 @@
-//! Reads text files in the encodings and with the line ends that editors write.
+//! Reads text files: UTF-8, or UTF-16 after a byte order mark. It guesses no encoding.
+//!
+//! A byte that cannot be decoded does not fail [`read`], because it may stand in a comment. The parser of a format knows its
+//! comments, and refuses a value that [`is_garbled`]. A file with a secret has no comments, so [`read_secret`] refuses it whole.
 
 use std::fs::File;
 use std::io::{self, Read as _};
 use std::path::Path;
-use std::str::Utf8Chunk;
 
-use encoding_rs::{Encoding, UTF_16BE, UTF_16LE, WINDOWS_1252};
+use encoding_rs::UTF_8;
 
 /// Bytes of the largest file.
 const FILE_MAX: u64 = 16 << 20;
 
+/// What to say of a value or a line that [`is_garbled`].
+pub const GARBLED: &str = "has a byte that is no text in UTF-8: save the file as UTF-8";
+
 /// Reads a file as [`decode`] does.
 ///
 /// # Errors
-/// The file cannot be read, is too large, or is not text in a supported encoding.
+/// The file cannot be read, is too large, or has a zero byte, as UTF-16 without a byte order mark does.
 pub fn read(path: impl AsRef<Path>) -> io::Result<String> {
     let text = decode(&read_bytes(path)?);
     match text.lines().position(|line| line.contains('\0')) {
@@ -21,6 +26,29 @@ pub fn read(path: impl AsRef<Path>) -> io::Result<String> {
             Err(io::Error::other(format!("line {} has a zero byte: save the whole file as UTF-8", index + 1)))
         }
         None => Ok(text),
+    }
+}
+
+/// Reads a file with passwords, keys or a token. It keeps white space, which can be part of a password.
+///
+/// # Errors
+/// As [`read`], or a line [`is_garbled`]. A garbled session secret would end all sessions, and different secrets could become equal.
+pub fn read_secret(path: impl AsRef<Path>) -> io::Result<String> {
+    let text = read(path)?;
+    match text.lines().position(is_garbled) {
+        Some(index) => Err(io::Error::other(format!("line {} {GARBLED}", index + 1))),
+        None => Ok(text),
+    }
+}
+
+/// Reads a secret that is one token, without the white space around it.
+///
+/// # Errors
+/// As [`read_secret`], or the token is empty.
+pub fn read_token(path: impl AsRef<Path>) -> io::Result<String> {
+    match read_secret(path)?.trim() {
+        "" => Err(io::Error::other("it is empty")),
+        token => Ok(token.to_owned()),
     }
 }
 
@@ -36,22 +64,18 @@ pub fn read_bytes(path: impl AsRef<Path>) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// Decodes UTF-8, UTF-16 or Windows-1252, which includes Latin-1. In the result every line ends with `\n`.
+/// Decodes UTF-8, or the encoding that a byte order mark names. In the result every line ends with `\n`.
 pub fn decode(bytes: &[u8]) -> String {
-    let text = match (Encoding::for_bom(bytes), bytes) {
-        (Some((encoding, _)), _) => encoding.decode(bytes).0,
-        // Without a byte order mark, a first character of ASCII shows UTF-16.
-        (None, [1..=127, 0, ..]) => UTF_16LE.decode(bytes).0,
-        (None, [0, 1..=127, ..]) => UTF_16BE.decode(bytes).0,
-        // One comment in Latin-1 must not change a path in UTF-8.
-        (None, _) => bytes.utf8_chunks().map(decode_chunk).collect(),
-    };
-    // Concatenated files have byte order marks in the middle, and `copy` of Windows appends Ctrl-Z.
-    text.trim_end_matches(['\0', '\x1a']).replace('\u{feff}', "").replace("\r\n", "\n").replace('\r', "\n")
+    let (text, _, _) = UTF_8.decode(bytes);
+
+    // Concatenated files have marks in the middle, where one would hide a key such as `sslQuorum`. Java ends a line at CR too.
+    text.replace('\u{feff}', "").replace("\r\n", "\n").replace('\r', "\n")
 }
 
-fn decode_chunk(chunk: Utf8Chunk<'_>) -> String {
-    [chunk.valid(), &WINDOWS_1252.decode_without_bom_handling(chunk.invalid()).0].concat()
+/// Whether `text` has a character that stands for another: the one that [`decode`] puts for an invalid byte, or Ctrl-Z, which is
+/// the substitute of ASCII. `copy` of Windows appends Ctrl-Z, and `dataDir=/data` with it would name another directory.
+pub fn is_garbled(text: &str) -> bool {
+    text.contains([char::REPLACEMENT_CHARACTER, '\x1a'])
 }
 
 #[cfg(test)]
@@ -63,21 +87,21 @@ mod tests {
         let clean = "a=ü\n\nb=2\n";
         for end in ["\n", "\r\n", "\r"] {
             let plain = clean.replace('\n', end);
-            assert_eq!(decode(&WINDOWS_1252.encode(&plain).0), clean);
-            for text in
-                [format!("\u{feff}{plain}"), format!("{plain}\x1a"), plain.replace('b', "\u{feff}b"), plain]
-            {
+            let marked = format!("\u{feff}{plain}");
+            for order in [u16::to_le_bytes, u16::to_be_bytes] {
+                assert_eq!(decode(&marked.encode_utf16().flat_map(order).collect::<Vec<_>>()), clean);
+            }
+            for text in [marked, plain.replace('b', "\u{feff}b"), plain] {
                 assert_eq!(decode(text.as_bytes()), clean);
-                for order in [u16::to_le_bytes, u16::to_be_bytes] {
-                    assert_eq!(decode(&text.encode_utf16().flat_map(order).collect::<Vec<_>>()), clean);
-                }
             }
         }
     }
 
     #[test]
-    fn two_editors_may_have_written_one_file() {
-        assert_eq!(decode(b"# \xfc\ndataDir=/\xc3\xbc"), "# ü\ndataDir=/ü");
+    fn an_invalid_byte_garbles_only_its_line() {
+        let text = decode(b"# \xfc\ndataDir=/\xc3\xbc");
+        assert_eq!(text.lines().map(is_garbled).collect::<Vec<_>>(), [true, false]);
+        assert!(text.ends_with("dataDir=/ü"));
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Text for and from people. It reads files as editors save them, escapes what users have written before it reaches a terminal or
+//! Text for and from people. It reads text files and secrets, escapes what users have written before it reaches a terminal or
 //! a log line, and prints tables and the help of the programs. Every program may import this crate.
 
 mod escape;

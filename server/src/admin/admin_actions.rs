@@ -17,7 +17,6 @@ use axum::{Json, Router};
 use parking_lot::Mutex;
 use serde_json::{Map, Value, json};
 use subtle::ConstantTimeEq;
-use tokio::io::AsyncReadExt;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tracing::warn;
 use zk_http::TransferProgress;
@@ -26,9 +25,6 @@ use crate::admin::context::Admin;
 use crate::admin_actions::{ActionFailure, AdminAction, FailureKind, REQUEST_MAX};
 use crate::lifecycle::ExitGuard;
 use crate::net::log_limit::LogLimit;
-
-/// Longest token, bytes.
-const TOKEN_MAX: u64 = 4096;
 
 /// The client of one connection. Each request carries it as an extension.
 #[derive(Clone, Debug)]
@@ -172,20 +168,16 @@ async fn authorize(file: Option<&PathBuf>, headers: &HeaderMap) -> Result<(), Re
         )
     })?;
     let shown = headers.get(AUTHORIZATION).and_then(|value| value.as_bytes().strip_prefix(b"Bearer "));
-    if shown.is_some_and(|shown| bool::from(shown.ct_eq(&token))) {
+    if shown.is_some_and(|shown| bool::from(shown.ct_eq(token.as_bytes()))) {
         return Ok(());
     }
     Err(RefusedRequest(StatusCode::UNAUTHORIZED, "the token is missing or wrong".to_owned()))
 }
 
-/// The token without surrounding white space. An empty token is an error.
-async fn read_token(file: &FilePath) -> std::io::Result<Vec<u8>> {
-    let mut content = Vec::new();
-    tokio::fs::File::open(file).await?.take(TOKEN_MAX).read_to_end(&mut content).await?;
-    match content.trim_ascii() {
-        [] => Err(std::io::Error::other("it is empty")),
-        token => Ok(token.to_vec()),
-    }
+/// Reads the file at each request, because the token may be replaced at any time.
+async fn read_token(file: &FilePath) -> std::io::Result<String> {
+    let file = file.to_owned();
+    tokio::task::spawn_blocking(move || zk_text::file::read_token(file)).await?
 }
 
 /// The admin action of this name, with the fields in the body. An empty body means no fields.

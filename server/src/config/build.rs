@@ -113,9 +113,12 @@ pub fn load_for_client_port(sources: &Sources) -> Result<Config, Vec<Diagnostic>
 /// The value of one key as it is written. Other keys may be wrong, and `myid` may be missing.
 ///
 /// # Errors
-/// The file cannot be read.
+/// The file cannot be read, or the value cannot be decoded.
 pub fn written_value(sources: &Sources, key: &str) -> Result<Option<String>, Vec<Diagnostic>> {
-    Ok(collect(sources)?.0.text(key))
+    let (mut settings, _) = collect(sources)?;
+    settings.errors.clear();
+    settings.refuse_garbled(key);
+    if settings.errors.is_empty() { Ok(settings.text(key)) } else { Err(settings.errors) }
 }
 
 /// The settings without `follow.*`, and the text of the file.

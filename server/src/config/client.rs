@@ -103,6 +103,7 @@ fn collect(file: Option<PathBuf>, defines: Vec<String>) -> Result<Settings, Vec<
     sources.report_hidden(&mut settings);
     for (key, _) in settings.family("") {
         settings.check_spelling(&key);
+        settings.refuse_garbled(&key);
     }
     Ok(settings)
 }

@@ -12,6 +12,8 @@ use std::collections::BTreeMap;
 use std::iter::Peekable;
 use std::str::CharIndices;
 
+use zk_text::file::is_garbled;
+
 /// One login module of a section, with its options.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Module {
@@ -88,7 +90,16 @@ impl Tokens<'_> {
             }
             self.expect("=", "an option is key=value, and the last one ends with a semicolon")?;
             let value = self.some()?;
-            options.insert(key, expand(&value, self.properties).map_err(|fault| (self.line, fault))?);
+            let value = expand(&value, self.properties).map_err(|fault| (self.line, fault))?;
+
+            // A garbled user or password would lock its client out without a sign.
+            if is_garbled(&key) || is_garbled(&value) {
+                return Err((
+                    self.line,
+                    "an option has a byte that is no text in UTF-8: save the file as UTF-8",
+                ));
+            }
+            options.insert(key, value);
         }
     }
 

@@ -1,6 +1,6 @@
 //! Notices data that a Java server has stored under another spelling of a path.
 //!
-//! Java reads `zoo.cfg` as Latin-1, and this server prefers UTF-8. So with `dataDir=/srv/données` in UTF-8, Java has its
+//! Java reads `zoo.cfg` as Latin-1, and this server reads it as UTF-8. So with `dataDir=/srv/données` in UTF-8, Java has its
 //! files in `/srv/donnÃ©es`, and this server would begin with an empty tree beside them.
 
 use std::path::Path;

@@ -27,8 +27,12 @@ pub struct FileContents {
 impl FileContents {
     /// Reads the files.
     pub fn of(sources: &Sources, config: &Config) -> Self {
-        let secret =
-            config.live.get().properties.get(SECRET_FILE).and_then(|file| zk_text::file::read(file).ok());
+        let secret = config
+            .live
+            .get()
+            .properties
+            .get(SECRET_FILE)
+            .and_then(|file| zk_text::file::read_secret(file).ok());
         Self { text: text_of(sources), secret }
     }
 

@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::Path;
 
+use zk_text::file::{GARBLED, is_garbled};
+
 use super::keys::{self, Treatment};
 use super::properties::{Property, PropertyOrigin};
 use super::secrets::{masked, shown};
@@ -108,6 +110,10 @@ impl Settings {
         let all: Vec<Property> = self.values.values().cloned().collect();
         for Property { key, value, origin } in all {
             let treatment = keys::treatment(&key);
+            // An unknown key has no effect, and may be a comment of another format.
+            if treatment.is_some() {
+                self.refuse_garbled(&key);
+            }
             if treatment.is_some() && value.starts_with(['"', '\'']) && value.ends_with(['"', '\'']) {
                 self.warn(origin.clone(), format!("{key}: the quotes are part of the value"));
             }
@@ -132,6 +138,13 @@ impl Settings {
                     | Treatment::Refused { .. },
                 ) => {}
             }
+        }
+    }
+
+    /// Reports an error if the value of `key` could not be decoded. It would name another file, or be another password.
+    pub(super) fn refuse_garbled(&mut self, key: &str) {
+        if self.raw(key).is_some_and(|property| is_garbled(&property.value)) {
+            self.error(self.place(key), format!("{key} {GARBLED}"));
         }
     }
 

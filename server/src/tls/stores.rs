@@ -115,8 +115,8 @@ pub(super) fn read_files(store: &StoreConfig) -> anyhow::Result<(Vec<u8>, String
     let password = match &store.password {
         Password::Text(text) => text.clone(),
         Password::File(path) => {
-            let text =
-                zk_text::file::read(path).with_context(|| format!("its password in {}", path.display()))?;
+            let text = zk_text::file::read_secret(path)
+                .with_context(|| format!("its password in {}", path.display()))?;
             // As upstream, only one line end is removed.
             text.strip_suffix('\n').map(str::to_owned).unwrap_or(text)
         }

@@ -67,6 +67,26 @@ fn admin_actions_over_http_need_the_token_that_the_file_has_now() {
     assert_eq!(ask(Some(""), "{}"), 403, "an empty token is none");
 }
 
+/// Fault: the server took a byte order mark for a part of the token, and the commands did not.
+#[test]
+fn the_server_and_a_command_read_one_token_file_alike() {
+    let (dir, mut member) = standalone("");
+    let _client = member.start();
+    let file = dir.path().join("token");
+    let address = format!("127.0.0.1:{}", member.admin_port);
+    let ask = |content: &[u8]| {
+        std::fs::write(&file, content).expect("token");
+        server(&["du", "--members", &address, "--token-file"]).arg(&file).output().expect("du")
+    };
+
+    let marked = ask(format!("\u{feff}{TOKEN}\r\n").as_bytes());
+    assert!(marked.status.success(), "{marked:?}");
+
+    let garbled = ask(b"f\xfcr");
+    assert!(String::from_utf8_lossy(&garbled.stderr).contains("token: line 1 has a byte"), "{garbled:?}");
+    assert_eq!(post(&member, "unfence", "{}").0, 403);
+}
+
 #[test]
 fn without_a_token_file_there_are_no_admin_actions_over_http() {
     let dir = tempfile::tempdir().expect("directory");

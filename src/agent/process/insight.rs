@@ -55,7 +55,7 @@ fn shows(headers: &HeaderMap, token: &str) -> bool {
 async fn over_http(State(insight): State<Arc<Insight>>, headers: HeaderMap, body: Body) -> Response {
     let refuse = |status: StatusCode, why: &str| (status, Json(json!({ "error": why }))).into_response();
     // The Secret may get a new token at any time.
-    if !shows(&headers, zk_text::file::read(&insight.token_file).unwrap_or_default().trim()) {
+    if !shows(&headers, &zk_text::file::read_token(&insight.token_file).unwrap_or_default()) {
         return refuse(StatusCode::UNAUTHORIZED, "the token is missing or wrong");
     }
     let Ok(body) = to_bytes(body, QUESTION_MAX).await else {

@@ -34,12 +34,14 @@ impl Voters {
     /// The voters that answer, by their places. Reads the token and the certificates anew.
     pub(super) async fn answering(&self) -> Result<Vec<(usize, ServerStatus)>, BackupError> {
         let task = &self.task;
-        let file = |name: &str| zk_text::file::read(task.root.join(SECRETS).join(name)).unwrap_or_default();
-        let (certificate, authority, token) = (file(CERTIFICATE), file(AUTHORITY), file(TOKEN_KEY));
+        let secrets = task.root.join(SECRETS);
+        let pem = |name: &str| zk_text::file::read(secrets.join(name)).unwrap_or_default();
+        let (certificate, authority) = (pem(CERTIFICATE), pem(AUTHORITY));
+        let token = zk_text::file::read_token(secrets.join(TOKEN_KEY)).unwrap_or_default();
         let ports = task.members.iter().cloned().map(|(host, port)| {
             let tls = task.tls.then(|| MemberTls::new(certificate.as_bytes(), authority.as_bytes(), &host));
             let tls = tls.transpose().map_err(|why| failed(format!("spec.tls.quorum.secretName: {why}")))?;
-            Ok(Arc::new(AdminPort { host, port, tls, token: token.trim().to_owned() }))
+            Ok(Arc::new(AdminPort { host, port, tls, token: token.clone() }))
         });
         *self.ports.lock() = ports.collect::<Result<_, BackupError>>()?;
         let answers = join_all(task.members.iter().map(|(host, port)| zk_probe::member(host, *port))).await;

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Context as _;
 use zk_crd::validate::validate_update;
 use zk_crd::{ZkEnsemble, strict};
+use zk_text::file::{GARBLED, is_garbled};
 
 /// The file, its last text, and the last valid ensemble.
 pub(super) struct ManifestFile {
@@ -26,6 +27,14 @@ fn poll_text(path: &Path) -> FileText {
 
 fn read(text: &str) -> anyhow::Result<ZkEnsemble> {
     let ensemble = strict::read(text)?;
+
+    // A comment may be in any encoding, and the resource has no comments any more.
+    if is_garbled(&serde_json::to_string(&ensemble)?) {
+        let has_garbled_value = |line: &str| is_garbled(line) && !line.trim_start().starts_with('#');
+        let line = text.lines().position(has_garbled_value).unwrap_or_default() + 1;
+        anyhow::bail!("line {line} {GARBLED}");
+    }
+
     let spec = &ensemble.spec;
     for (field, set) in [
         ("backup", spec.backup.is_some()),

@@ -162,6 +162,21 @@ fn a_resource_that_windows_powershell_saved_is_read() {
     assert_eq!(ManifestFile::open(&path).expect("valid").ensemble().spec, clean.ensemble().spec);
 }
 
+#[test]
+fn a_comment_in_latin_1_is_harmless_and_a_value_is_refused_with_its_line() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let (_, path) = source(&directory);
+    let open = |note: &[u8]| {
+        let head =
+            b"# f\xfcr\napiVersion: zkensemble.dev/v1alpha1\nkind: ZkEnsemble\nspec: {} # f\xc3\xbcr\n";
+        let metadata = b"metadata: { name: zoo, annotations: { note: ";
+        fs::write(&path, [&head[..], metadata, note, b" } }\n"].concat()).expect("the file");
+        ManifestFile::open(&path).map(|_| ()).map_err(|error| error.root_cause().to_string())
+    };
+    assert_eq!(open("für".as_bytes()), Ok(()));
+    assert_eq!(open(b"f\xfcr"), Err(format!("line 5 {}", zk_text::file::GARBLED)));
+}
+
 /// Fault: an edit that is not text, or a file without read permission, was never reported.
 #[test]
 fn an_edit_that_cannot_be_read_is_refused_once_and_the_next_one_is_taken() {

@@ -1,7 +1,8 @@
 //! Commands about the session and the ensemble.
 
-use zk_core::config::Membership;
+use zk_core::config::{Membership, properties};
 use zk_jute::request::{Request, Response};
+use zk_text::file::{GARBLED, is_garbled};
 
 use super::call::{Call, CommandResult, unexpected};
 use crate::failure::Failure;
@@ -97,5 +98,11 @@ pub(super) fn reconfig(call: &mut Call<'_>) -> CommandResult {
 fn read_members(file: &str) -> Result<String, Failure> {
     let wrong = |why: String| Failure::Usage(format!("Error processing {file}: {why}"));
     let text = zk_text::file::read(file).map_err(|e| wrong(e.to_string()))?;
+
+    for property in properties::parse(file, &text) {
+        if is_garbled(&property.key) || is_garbled(&property.value) {
+            return Err(wrong(format!("line {} {GARBLED}", property.origin.line)));
+        }
+    }
     Ok(Membership::parse(&text).map_err(wrong)?.to_file(false))
 }

@@ -1,22 +1,86 @@
 //! Configuration files as editors save them and as people type them.
 
-use super::*;
-use crate::config::client;
+use zk_core::session::Derivation;
 
-/// `text` with each line end, in UTF-8 and UTF-16, with and without a byte order mark.
+use super::*;
+use crate::config::{LoadedConfig, client, written_value};
+
+/// `text` with each line end: in UTF-8 with and without a byte order mark, and in UTF-16 with one.
 fn forms(text: &str) -> Vec<Vec<u8>> {
     let mut all = Vec::new();
     for end in ["\n", "\r\n", "\r"] {
-        for marker in ["", "\u{feff}"] {
-            let text = format!("{marker}{}", text.replace('\n', end));
-            all.extend(
-                [u16::to_le_bytes, u16::to_be_bytes]
-                    .map(|order| text.encode_utf16().flat_map(order).collect()),
-            );
-            all.push(text.into_bytes());
-        }
+        let plain = text.replace('\n', end);
+        let marked = format!("\u{feff}{plain}");
+        all.extend(
+            [u16::to_le_bytes, u16::to_be_bytes].map(|order| marked.encode_utf16().flat_map(order).collect()),
+        );
+        all.extend([plain.into_bytes(), marked.into_bytes()]);
     }
     all
+}
+
+/// Loads a standalone server with these further lines, of which the first is line 3, and this file beside it.
+fn load_bytes(
+    files: &Files,
+    lines: &[u8],
+    (name, content): (&str, &[u8]),
+) -> Result<LoadedConfig, Vec<String>> {
+    let dir = files.dir.path();
+    std::fs::write(dir.join(name), content).expect("write");
+    let head = format!("dataDir={}\nclientPort=1\n", dir.display());
+    let file = dir.join("zoo.cfg");
+    std::fs::write(&file, [head.as_bytes(), lines].concat()).expect("write");
+    load(&Sources { file: Some(file), ..Sources::default() }).map_err(|faults| files.texts(faults))
+}
+
+#[test]
+fn a_comment_in_latin_1_is_harmless_and_a_value_is_refused_with_its_line() {
+    let files = Files::new();
+    let login = format!("java.security.auth.login.config={}/jaas.conf", files.dir.path().display());
+    let read = |line: &[u8], password: &[u8]| {
+        let jaas = [b"// f\xfcr\nServer { a.DigestLoginModule required\n user_bob=\"", password, b"\";\n};"]
+            .concat();
+        let lines = [b"# f\xfcr\n", login.as_bytes(), b"\n", line].concat();
+        load_bytes(&files, &lines, ("jaas.conf", &jaas)).map(|loaded| loaded.config.sasl.clients.is_some())
+    };
+    assert_eq!(read(b"", "für".as_bytes()), Ok(true));
+
+    for line in [&b"dataLogDir=/f\xfcr"[..], b"dataLogDir=/log\x1a"] {
+        let errors = read(line, b"x").expect_err("a garbled path");
+        assert_eq!(errors, [format!("zoo.cfg:5: dataLogDir {}", zk_text::file::GARBLED)]);
+
+        // The scripts create the directory that `zk-server setting` prints.
+        let sources = Sources { file: Some(files.dir.path().join("zoo.cfg")), ..Sources::default() };
+        assert_eq!(written_value(&sources, "dataLogDir").map_err(|faults| files.texts(faults)), Err(errors));
+    }
+    let errors = read(b"", b"f\xfcr").expect_err("a garbled password");
+    assert!(errors[0].contains("jaas.conf:3: an option has a byte"), "{errors:?}");
+}
+
+/// 0.4.0 derives passwords from each of these files. With any other secret, this member would end the sessions of its clients.
+#[test]
+fn a_session_secret_is_that_of_the_release_or_is_refused() {
+    let files = Files::new();
+    let line = format!("sessionSecretFile={}/secret", files.dir.path().display());
+    let read = |content: &[u8]| {
+        let loaded = load_bytes(&files, line.as_bytes(), ("secret", content))?;
+        Ok::<_, Vec<String>>(loaded.config.live.get().session_passwords.given.clone())
+    };
+    let secret = "0123456789abcdefü";
+    for form in forms(&format!("\u{feff}{secret} \nupstream\n")) {
+        assert_eq!(read(&form), Ok(Derivation::Secret(secret.into())), "{form:?}");
+    }
+
+    let unmarked: Vec<u8> = secret.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    for (content, line) in [
+        (&b"upstream\n0123456789abcdef\xfc"[..], 2),
+        (b"0123456789abcdef\x1a", 1),
+        (b"0123456789abcdef\0", 1),
+        (&unmarked, 1),
+    ] {
+        let errors = read(content).expect_err("another secret");
+        assert!(errors[0].contains(&format!("secret cannot be read: line {line} has a ")), "{errors:?}");
+    }
 }
 
 #[test]
@@ -79,6 +143,8 @@ fn a_client_that_is_told_to_use_tls_never_goes_without() {
             "{typed}"
         );
     }
+    let garbled = [text.as_bytes(), b"zookeeper.ssl.trustStore.password=f\xfcr"].concat();
+    assert_eq!(read(&garbled).expect_err("Latin-1")[0].origin.line, 4);
     let utf32: Vec<u8> = text.chars().flat_map(|c| u32::from(c).to_le_bytes()).collect();
     assert!(read(&utf32).expect_err("UTF-32")[0].message.ends_with("save the whole file as UTF-8"));
 }
