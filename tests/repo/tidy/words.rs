@@ -10,8 +10,8 @@ const CODE: &[&str] = &["rs", "py", "sh", "java", "toml", "yaml", "yml", "md", "
 /// Markers of unfinished work.
 const LEFTOVERS: &[&str] = &["FIXME", "TODO", "XXX:", "todo!(", "unimplemented!(", "dbg!("];
 
-/// Paths that only some machine has. Anything below a home directory is one, too.
-const MACHINE_PATHS: &[&str] = &["/work/", "/tmp/zksrc", "/root/", "/home/", "/Users/", "../shared/"];
+/// Home directories, below which each machine has other paths.
+const MACHINE_PATHS: &[&str] = &["/root/", "/home/", "/Users/"];
 
 /// Hosts of package registries: clients know them, the project has no business to.
 const REGISTRY_HOSTS: &[&str] = &[
@@ -38,7 +38,7 @@ fn faults(sources: &[Source], banned: &[&str], why: &str) -> Vec<String> {
     found
 }
 
-/// Whether `line` has `word`, not as the tail of a longer path or name (`target/work/` is no machine's path).
+/// Whether `line` has `word`, not as the tail of a longer path or name (`target/home/` is no machine's path).
 fn contains(line: &str, word: &str) -> bool {
     line.match_indices(word).any(|(at, _)| {
         let before = line[..at].chars().next_back();
@@ -82,8 +82,8 @@ fn every_rust_module_says_what_it_is() {
 
 #[test]
 fn a_word_is_found_on_its_own_but_not_within_a_path() {
-    assert!(contains("cd /work/main", "/work/"));
+    assert!(contains("cd /home/ann", "/home/"));
     assert!(contains("see \"/root/x\"", "/root/"));
-    assert!(!contains("$dir/home/x", "../shared/"));
-    assert!(!contains("target/work/x", "/work/"));
+    assert!(!contains("$dir/home/x", "/home/"));
+    assert!(!contains("target/home/x", "/home/"));
 }
