@@ -2,11 +2,10 @@
 //!
 //! `config_refusals` says why each other key is refused.
 //!
-//! The CEL rules and the offline rules follow from the table in `zk_settings`.
-//! `tests/operator/resource/config.rs` tests each key at its limits and beyond, in both sets of rules and in zk-server's own
+//! The CEL rules follow from the table in `zk_settings`.
+//! `tests/operator/resource/config.rs` tests each key at its limits and beyond, with these rules and in zk-server's own
 //! parser.
 
-use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use zk_settings::{Key, KeyKind, Spec};
@@ -86,17 +85,4 @@ pub(super) fn rules() -> Vec<(String, String)> {
     let max = given("maxSessionTimeout", &format!("{MAX_TICKS} * {tick}"));
     rules.push((format!("{min} <= {max}"), TIMEOUTS_MESSAGE.to_owned()));
     rules
-}
-
-/// The message for values that are valid one by one and contradict each other. None if they do not.
-pub(super) fn contradiction(config: &BTreeMap<String, String>) -> Option<&'static str> {
-    // A value that is not a number has its own message.
-    let given = |key: &str, otherwise: u32| match config.get(key) {
-        Some(value) => value.parse::<u32>().ok(),
-        None => Some(otherwise),
-    };
-    let tick = given("tickTime", TICK_MS)?;
-    let min = given("minSessionTimeout", tick.saturating_mul(MIN_TICKS))?;
-    let max = given("maxSessionTimeout", tick.saturating_mul(MAX_TICKS))?;
-    (min > max).then_some(TIMEOUTS_MESSAGE)
 }

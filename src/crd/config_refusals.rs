@@ -85,15 +85,7 @@ const UNKNOWN: &str = "zk-server does not know it or does not need it";
 /// Where a user finds the allowed keys.
 const HINT: &str = "the page Server settings of the manual lists the allowed keys";
 
-/// The message for `key`, which is none of [`config_keys`].
-pub(super) fn message(key: &str) -> String {
-    let covers = |listed: &&str| if listed.ends_with('.') { key.starts_with(listed) } else { key == *listed };
-    let reason =
-        REASONS.iter().find(|(_, keys)| keys.iter().any(covers)).map_or(UNKNOWN, |(reason, _)| reason);
-    format!("may not be set: {reason} ({HINT})")
-}
-
-/// The CEL rule with the same message, for one of the refused keys.
+/// The CEL rule that refuses all other keys than [`config_keys`]. Its message names one of them, and the reason.
 pub(super) fn rule() -> Value {
     let covers = |listed: &&str| {
         if listed.ends_with('.') {

@@ -1,9 +1,9 @@
-//! The forms of the values in `spec.config`, each as an offline check and as a CEL rule.
+//! The forms of the values in `spec.config`, each as a CEL rule and in words.
 
 /// Pattern of a user and a digest, which is 20 bytes in Base64.
 const DIGEST: &str = "^[0-9A-Za-z._-]{1,64}:[0-9A-Za-z+/]{27}=$";
 
-/// Pattern of a list of words, or `*`. [`ValueKind::accepts`] accepts the same values.
+/// Pattern of a list of words, or `*`.
 const WORDS: &str = r"^([*]|[ ]*[0-9A-Za-z]+[ ]*(,[ ]*[0-9A-Za-z]+[ ]*)*)$";
 
 /// The form of a configuration value.
@@ -26,39 +26,6 @@ pub enum ValueKind {
 }
 
 impl ValueKind {
-    /// Whether `value` is allowed for this kind.
-    #[must_use]
-    pub fn accepts(self, value: &str) -> bool {
-        match self {
-            Self::Number { min, max } => {
-                let plain =
-                    (1..=digits(max)).contains(&value.len()) && value.bytes().all(|b| b.is_ascii_digit());
-                plain && value.parse::<u64>().is_ok_and(|n| (min..=max).contains(&n))
-            }
-            Self::Fraction => match value.split_once('.').unwrap_or((value, "0")) {
-                (_, "") => false,
-                ("0", digits) => digits.bytes().all(|b| b.is_ascii_digit()),
-                (whole, digits) => whole == "1" && digits.bytes().all(|b| b == b'0'),
-            },
-            Self::Text { .. } => {
-                value.starts_with(|c| c != ' ')
-                    && value.chars().all(|c| (' '..='~').contains(&c) && c != '\\')
-            }
-            Self::Bool => matches!(value, "true" | "false"),
-            Self::Words => value == "*" || value.split(',').all(|word| is_word(word.trim_matches(' '))),
-            Self::OneOf(words) => words.contains(&value),
-            Self::Digest => value.split_once(':').is_some_and(|(user, digest)| {
-                let name = |b: u8| b.is_ascii_alphanumeric() || b"._-".contains(&b);
-                let base64 = |b: u8| b.is_ascii_alphanumeric() || b"+/".contains(&b);
-                let digest = digest.strip_suffix('=').unwrap_or_default();
-                (1..=64).contains(&user.len())
-                    && user.bytes().all(name)
-                    && digest.len() == 27
-                    && digest.bytes().all(base64)
-            }),
-        }
-    }
-
     /// A CEL expression that is true if the string `value` is allowed for this kind.
     pub(super) fn rule(self, value: &str) -> String {
         match self {
@@ -90,10 +57,6 @@ impl std::fmt::Display for ValueKind {
             Self::Digest => write!(f, "a user and a digest, as in super:xQJmxLMiHGwaqBvst5y6rkB6HQs="),
         }
     }
-}
-
-fn is_word(word: &str) -> bool {
-    !word.is_empty() && word.bytes().all(|b| b.is_ascii_alphanumeric())
 }
 
 /// The most digits of a number up to `max`, with leading zeros. The bound keeps `int()` in the CEL rule from failing.

@@ -1,8 +1,7 @@
 //! The `ZkEnsemble` custom resource: what a user asks for (`spec`) and what the operator found (`status`).
 //!
-//! No code here connects to a cluster. [`validate`] also checks every rule that the API server enforces through CEL. So
-//! local mode and the command line refuse the same files with the same messages. The exceptions are backups, bootstraps
-//! and `ZkNode`, which exist only on a cluster. The operator never writes to `spec`.
+//! No code here connects to a cluster, or evaluates a rule. The limits and the CEL rules go into the CRD, with which the API
+//! server and local mode check a resource. The operator never writes to `spec`.
 
 // The unit tests reuse the generic code that the library has compiled.
 #[cfg(test)]
@@ -29,8 +28,6 @@ mod spec;
 mod status;
 pub mod strict;
 mod surroundings;
-pub mod validate;
-mod violation;
 mod words;
 
 pub use annotations::{

@@ -6,8 +6,7 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::service::{VALUE_MESSAGE, is_qualified_name, is_word, labels as service_labels};
-use super::violation::{Violation, violation};
+use super::service::labels as service_labels;
 
 /// The operator selects its objects by these.
 const OWN_KEYS: [&str; 4] = [
@@ -20,7 +19,7 @@ const OWN_PREFIX: &str = "zkensemble.dev/";
 const OWN_MESSAGE: &str = "belongs to the operator: remove it";
 const KEY_MESSAGE: &str = "is not a valid key: use a name such as team or example.com/team, with at most 63 letters, digits, -, _ \
     and . after the prefix";
-/// The form that [`is_qualified_name`] accepts, without the length of the prefix.
+/// The form of the key of a label, without the length of the prefix.
 const KEY_PATTERN: &str = "^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$";
 
 /// Labels and annotations for the objects of an ensemble.
@@ -71,20 +70,4 @@ fn rules() -> Value {
             OWN_MESSAGE
         ),
     ])
-}
-
-/// Checks the rules offline.
-pub(super) fn validate(metadata: &InheritedMetadata, found: &mut Vec<Violation>) {
-    for (field, entries) in [("labels", &metadata.labels), ("annotations", &metadata.annotations)] {
-        let mut refuse = |message| found.push(violation(format!("spec.inheritedMetadata.{field}"), message));
-        for (key, value) in entries {
-            if !is_qualified_name(key) {
-                refuse(format!("{key} {KEY_MESSAGE}"));
-            } else if OWN_KEYS.contains(&key.as_str()) || key.starts_with(OWN_PREFIX) {
-                refuse(format!("{key} {OWN_MESSAGE}"));
-            } else if field == "labels" && !value.is_empty() && !is_word(value) {
-                refuse(VALUE_MESSAGE.to_owned());
-            }
-        }
-    }
 }

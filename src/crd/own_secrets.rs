@@ -4,10 +4,7 @@
 //! change every member, also those of another ensemble.
 
 use schemars::Schema;
-use serde::Serialize;
 use serde_json::{Value, json};
-
-use super::violation::{Violation, violation};
 
 /// The suffix of the names of these Secrets.
 pub const ACTS_SUFFIX: &str = "-acts";
@@ -49,33 +46,5 @@ fn guard_field(field: &str, schema: &mut Value) {
         } else {
             guard_field(name, property);
         }
-    }
-}
-
-/// Checks the same rule offline, for everything in `template`.
-pub(super) fn validate(path: &str, template: &impl Serialize, found: &mut Vec<Violation>) {
-    // Plain data can always be written as JSON.
-    look(path, "", &serde_json::to_value(template).unwrap_or_default(), found);
-}
-
-fn look(path: &str, field: &str, value: &Value, found: &mut Vec<Violation>) {
-    match value {
-        Value::Array(items) => {
-            for (index, item) in items.iter().enumerate() {
-                look(&format!("{path}[{index}]"), field, item, found);
-            }
-        }
-        Value::Object(fields) => {
-            for (name, value) in fields {
-                let path = format!("{path}.{name}");
-                let reference = REFERENCES.contains(&field) && NAMES.contains(&name.as_str());
-                if reference && value.as_str().is_some_and(is_own) {
-                    found.push(violation(path, OWN_SECRET_MESSAGE));
-                } else {
-                    look(&path, name, value, found);
-                }
-            }
-        }
-        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
     }
 }

@@ -8,16 +8,15 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::{
     Affinity, CSIVolumeSource, ConfigMapVolumeSource, Container, EmptyDirVolumeSource, EnvVar, HostAlias,
-    LocalObjectReference, PodDNSConfig, PodSecurityContext, ProjectedVolumeSource, ResourceRequirements,
-    SecretVolumeSource, SecurityContext, Toleration, TopologySpreadConstraint, VolumeMount,
+    LocalObjectReference, PodDNSConfig, PodSecurityContext, ProjectedVolumeSource, SecretVolumeSource,
+    SecurityContext, Toleration, TopologySpreadConstraint, VolumeMount,
 };
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::own_secrets;
-use super::quantity::{AMOUNT, is_amount};
-use super::violation::{Violation, violation};
+use super::quantity::AMOUNT;
 
 /// Prefixes of labels and annotations that are reserved for the operator.
 const OWN_PREFIXES: [&str; 2] = ["app.kubernetes.io/", "zkensemble.dev/"];
@@ -195,20 +194,6 @@ fn amounts(name: &str, schema: &mut Value) {
     }
 }
 
-/// Finds amounts in `resources` that are not valid, each with its path below `field`.
-pub(super) fn check_amounts(field: &str, resources: &ResourceRequirements, found: &mut Vec<Violation>) {
-    let lists = [("limits", &resources.limits), ("requests", &resources.requests)];
-    for (list, amounts) in lists.into_iter().filter_map(|(list, amounts)| Some((list, amounts.as_ref()?))) {
-        let wrong = amounts.iter().filter(|(_, amount)| !is_amount(&amount.0));
-        found.extend(wrong.map(|(name, amount)| {
-            violation(
-                format!("{field}.{list}.{name}"),
-                format!("must be an amount such as 500m, 2 or 4Gi, is {:?}", amount.0),
-            )
-        }));
-    }
-}
-
 fn strip(schema: &mut Value) {
     match schema {
         Value::Object(fields) => {
@@ -266,7 +251,7 @@ fn environment(generator: &mut SchemaGenerator) -> Schema {
     bounded::<EnvVar>(generator, 64, vec![rule(text, ENV_MESSAGE)])
 }
 
-/// The schema for mounts in the server's container.
+/// The schema for mounts in the server's container. A mount must hide nothing that the container needs.
 fn server_mounts(generator: &mut SchemaGenerator) -> Schema {
     let (own, above, system) = (OWN_PATHS.join("|"), ABOVE.join("|"), SYSTEM.join("|"));
     let taken = format!("^/({own}|({above})/?$|({system})(/|$))");
@@ -281,19 +266,6 @@ fn server_mounts(generator: &mut SchemaGenerator) -> Schema {
     schema
 }
 
-/// Whether a mount at this path would hide nothing that the server's container needs.
-fn is_free(path: &str) -> bool {
-    let Some(inner) = path.strip_prefix('/').filter(|_| path.chars().count() <= MAX_PATH) else {
-        return false;
-    };
-    let inner = inner.strip_suffix('/').unwrap_or(inner);
-    let plain = |part: &str| !matches!(part, "" | "." | "..") && !part.contains(':');
-    let below =
-        |dir: &&str| inner.strip_prefix(*dir).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
-    let own = OWN_PATHS.iter().any(|path| inner.starts_with(path));
-    inner.split('/').all(plain) && !own && !ABOVE.contains(&inner) && !SYSTEM.iter().any(below)
-}
-
 fn containers(generator: &mut SchemaGenerator) -> Schema {
     let mounts = format!(
         "self.all(item, !has(item.volumeMounts) || item.volumeMounts.all(mount, !(mount.name in {})))",
@@ -303,48 +275,4 @@ fn containers(generator: &mut SchemaGenerator) -> Schema {
     // The API server refuses rules whose cost has no limit.
     schema.ensure_object()["items"]["properties"]["volumeMounts"]["maxItems"] = 16.into();
     schema
-}
-
-/// Checks the same rules offline.
-pub(super) fn validate(template: &PodTemplate, found: &mut Vec<Violation>) {
-    own_secrets::validate("spec.podTemplate", template, found);
-    let ours = |key: &String| OWN_PREFIXES.iter().any(|prefix| key.starts_with(prefix));
-    let own = |name: &str| OWN_NAMES.contains(&name);
-    let mounts =
-        |container: &Container| container.volume_mounts.iter().flatten().any(|mount| own(&mount.name));
-    let root = |context: &PodSecurityContext| {
-        context.run_as_user == Some(0) && context.run_as_non_root != Some(false)
-    };
-    let checks = [
-        ("labels", template.labels.keys().any(ours), KEY_MESSAGE),
-        ("annotations", template.annotations.keys().any(ours), KEY_MESSAGE),
-        ("securityContext", template.security_context.as_ref().is_some_and(root), ROOT_MESSAGE),
-        ("env", template.env.iter().any(|env| SETTINGS.contains(&env.name.as_str())), ENV_MESSAGE),
-        ("volumeMounts", template.volume_mounts.iter().any(|mount| own(&mount.name)), MOUNT_MESSAGE),
-        (
-            "volumeMounts",
-            !template.volume_mounts.iter().all(|mount| is_free(&mount.mount_path)),
-            PATH_MESSAGE,
-        ),
-        (
-            "initContainers",
-            template.init_containers.iter().any(|container| own(&container.name)),
-            NAME_MESSAGE,
-        ),
-        ("initContainers", template.init_containers.iter().any(mounts), MOUNT_MESSAGE),
-        ("sidecars", template.sidecars.iter().any(|container| own(&container.name)), NAME_MESSAGE),
-        ("sidecars", template.sidecars.iter().any(mounts), MOUNT_MESSAGE),
-        ("volumes", template.volumes.iter().any(|volume| own(&volume.name)), NAME_MESSAGE),
-    ];
-    let wrong = checks.into_iter().filter(|(_, wrong, _)| *wrong);
-    found.extend(wrong.map(|(field, _, message)| violation(format!("spec.podTemplate.{field}"), message)));
-    for (field, containers) in
-        [("initContainers", &template.init_containers), ("sidecars", &template.sidecars)]
-    {
-        for (index, container) in containers.iter().enumerate() {
-            if let Some(resources) = &container.resources {
-                check_amounts(&format!("spec.podTemplate.{field}[{index}].resources"), resources, found);
-            }
-        }
-    }
 }

@@ -3,17 +3,14 @@
 // The schema derive repeats each struct inside a function body, where `pub` has no effect.
 #![allow(unreachable_pub)]
 
-use std::collections::BTreeMap;
-
 use kube::KubeSchema;
 use kube::core::Rule;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 
-use super::own_secrets::{self, OWN_SECRET_MESSAGE};
-use super::violation::{Violation, violation};
+use super::own_secrets;
 
-pub(super) const NOWHERE_MESSAGE: &str = "must say where members speak TLS: client, quorum or both";
+const NOWHERE_MESSAGE: &str = "must say where members speak TLS: client, quorum or both";
 const ONE_ISSUER_MESSAGE: &str =
     "client and quorum name one Secret and two issuers: use two Secrets, or one issuer";
 /// The API server gives the two `issuerRef`s different types, so the rule compares their fields.
@@ -22,7 +19,6 @@ const ONE_ISSUER: &str = "!has(self.client) || !has(self.quorum) || !has(self.cl
     self.client.issuerRef.kind == self.quorum.issuerRef.kind && self.client.issuerRef.group == self.quorum.issuerRef.group";
 const NAMES_MESSAGE: &str =
     "dnsNames and ipAddresses need issuerRef: without it, the operator requests no certificate";
-const SECRET_MESSAGE: &str = "must be the name of a Secret";
 /// The pattern for the name of a Secret.
 const SECRET_NAME: &str = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$";
 
@@ -171,24 +167,6 @@ pub(super) fn also_accept_rule(number: usize) -> Rule {
         .field_path(".spec.auth.alsoAccept")
 }
 
-fn validate_also_accept(
-    tls: Option<&ClientTlsSpec>,
-    auth: &AuthSpec,
-    config: &BTreeMap<String, String>,
-    found: &mut Vec<Violation>,
-) {
-    let (has, has_any) = (|login| auth.also_accept.contains(&login), !auth.also_accept.is_empty());
-    let broken = [
-        has_any && !auth.required,
-        has(Login::Certificate) && tls.is_none_or(|tls| tls.client_auth == ClientAuth::None),
-        has(Login::ZkNode)
-            && config.get("DigestAuthenticationProvider.enabled").is_some_and(|value| value != "true"),
-        has_any && config.keys().any(|key| key.starts_with("enforce.auth.")),
-    ];
-    let messages = ALSO_ACCEPT.iter().zip(broken).filter(|(_, is_broken)| *is_broken);
-    found.extend(messages.map(|((_, message), _)| violation("spec.auth.alsoAccept", *message)));
-}
-
 fn yes() -> bool {
     true
 }
@@ -207,44 +185,4 @@ pub(super) fn secret_name(_: &mut SchemaGenerator) -> Schema {
         "pattern": SECRET_NAME,
         "x-kubernetes-validations": [own_secrets::rule()],
     })
-}
-
-/// Checks the rules offline.
-pub(super) fn validate(
-    tls: Option<&TlsSpec>,
-    auth: Option<&AuthSpec>,
-    config: &BTreeMap<String, String>,
-    found: &mut Vec<Violation>,
-) {
-    let client = tls.and_then(|tls| tls.client.as_ref());
-    let quorum = tls.and_then(|tls| tls.quorum.as_ref());
-    auth.into_iter().for_each(|auth| validate_also_accept(client, auth, config, found));
-    if tls.is_some() && client.is_none() && quorum.is_none() {
-        found.push(violation("spec.tls", NOWHERE_MESSAGE));
-    }
-    if let Some((client, quorum)) = client.zip(quorum)
-        && client.secret_name == quorum.secret_name
-        && client.issuer_ref.as_ref().zip(quorum.issuer_ref.as_ref()).is_some_and(|(one, other)| one != other)
-    {
-        found.push(violation("spec.tls", ONE_ISSUER_MESSAGE));
-    }
-    if client.is_some_and(|tls| tls.issuer_ref.is_none() && tls.dns_names.len() + tls.ip_addresses.len() > 0)
-    {
-        found.push(violation("spec.tls.client", NAMES_MESSAGE));
-    }
-    let secrets = [
-        ("tls.client", client.map(|client| &client.secret_name)),
-        ("tls.quorum", quorum.map(|quorum| &quorum.secret_name)),
-        ("auth", auth.map(|auth| &auth.secret_name)),
-    ];
-    for (field, name) in secrets {
-        let Some(name) = name else { continue };
-        let own = own_secrets::is_own(name).then_some(OWN_SECRET_MESSAGE);
-        let wrong = (!is_secret_name(name)).then_some(SECRET_MESSAGE);
-        found.extend(own.or(wrong).map(|message| violation(format!("spec.{field}.secretName"), message)));
-    }
-}
-
-fn is_secret_name(name: &str) -> bool {
-    name.len() <= 253 && super::violation::is_domain(name)
 }

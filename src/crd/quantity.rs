@@ -36,22 +36,9 @@ impl Quantity {
     }
 }
 
-/// Pattern of every amount that Kubernetes can read, for CPU and memory. [`is_amount`] accepts the same texts.
+/// Pattern of every amount that Kubernetes can read, for CPU and memory.
 pub(crate) const AMOUNT: &str =
     r"^[+-]?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?([0-9]+(\.[0-9]*)?|\.[0-9]+))?$";
-
-/// Whether Kubernetes can read `text` as an amount.
-pub(crate) fn is_amount(text: &str) -> bool {
-    let is_number = |text: &str| {
-        let text = text.strip_prefix(['+', '-']).unwrap_or(text);
-        let (whole, decimals) = text.split_once('.').unwrap_or((text, ""));
-        let digits = |part: &str| part.bytes().all(|byte| byte.is_ascii_digit());
-        whole.len() + decimals.len() > 0 && digits(whole) && digits(decimals)
-    };
-    let (number, unit) = text.split_at(text.find(|c: char| c.is_ascii_alphabetic()).unwrap_or(text.len()));
-    let known = ["n", "u", "m"].contains(&unit) || SUFFIXES.iter().any(|(suffix, _)| *suffix == unit);
-    is_number(number) && (known || unit.strip_prefix(['e', 'E']).is_some_and(is_number))
-}
 
 /// A size in bytes, with the largest suffix that needs no decimals.
 #[must_use]
@@ -149,17 +136,7 @@ impl FromStr for Quantity {
 
 #[cfg(test)]
 mod tests {
-    use super::{canonical, in_words, is_amount, shortest};
-
-    #[test]
-    fn an_amount_is_what_kubernetes_can_read() {
-        for good in ["2Gi", "500m", "0.5", "1.", ".5", "+1", "1e3", "1E", "1.5E-2", "128974848", "100Ei"] {
-            assert!(is_amount(good), "{good}");
-        }
-        for bad in ["2Gb", "2GB", "2 Gi", "", "Gi", ".", "2gi", "2Ki5", "1e", "e3", "1.2.3", "2\u{661}"] {
-            assert!(!is_amount(bad), "{bad}");
-        }
-    }
+    use super::{canonical, in_words, shortest};
 
     #[test]
     fn sizes_are_written_as_people_do() {

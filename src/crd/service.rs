@@ -8,14 +8,10 @@
 #![allow(unreachable_pub)]
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
 
-use ipnet::IpNet;
 use kube::KubeSchema;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
-
-use super::violation::{Violation, is_domain, violation};
 
 /// The placeholder for the id of a member in `perMember.annotations`.
 pub const MEMBER_ID: &str = "{memberId}";
@@ -26,8 +22,6 @@ const OWN_LABELS: [&str; 3] =
     ["app.kubernetes.io/instance", "app.kubernetes.io/managed-by", "app.kubernetes.io/name"];
 
 const LABEL_MESSAGE: &str = "app.kubernetes.io/instance, app.kubernetes.io/managed-by and app.kubernetes.io/name belong to the operator";
-pub(super) const VALUE_MESSAGE: &str =
-    "must have values of at most 63 letters, digits, -, _ and ., with a letter or digit at both ends";
 const PLACEHOLDER_MESSAGE: &str = "must write the id of the member as {memberId}";
 const CLASS_NAME_MESSAGE: &str = "must be a name such as internal or example.com/internal";
 const CLASS_MESSAGE: &str =
@@ -242,113 +236,5 @@ fn annotations(_: &mut SchemaGenerator) -> Schema {
         "maxProperties": 64,
         "additionalProperties": { "type": "string", "maxLength": 4096 },
         "x-kubernetes-validations": [{ "rule": rule, "message": PLACEHOLDER_MESSAGE }],
-    })
-}
-
-/// Checks the rules offline.
-pub(super) fn validate(service: &ServiceSpec, found: &mut Vec<Violation>) {
-    let families = &service.families;
-    let dual = families.ip_family_policy.is_some_and(|policy| policy != IpFamilyPolicy::SingleStack);
-    let fit = match families.ip_families[..] {
-        [] => true,
-        [_] => !dual,
-        [first, second] => dual && first != second,
-        _ => false,
-    };
-    let inside = service.type_ == ServiceType::ClusterIP;
-    let checks = [
-        ("ipFamilies", !fit, FAMILIES_MESSAGE),
-        (
-            "externalTrafficPolicy",
-            inside && service.external.external_traffic_policy.is_some(),
-            TRAFFIC_MESSAGE,
-        ),
-    ];
-    refuse("spec.service", &checks, found);
-    let balanced = service.type_ == ServiceType::LoadBalancer;
-    common("spec.service", balanced, &service.labels, &service.external, found);
-    if let Some(each) = &service.per_member {
-        let wrong = each.annotations.values().any(|value| {
-            let rest = value.replace(MEMBER_ID, "").to_ascii_lowercase();
-            WRONG_PLACEHOLDERS.iter().any(|wrong| rest.contains(&format!("{{{wrong}}}")))
-        });
-        refuse("spec.service.perMember", &[("annotations", wrong, PLACEHOLDER_MESSAGE)], found);
-        let balanced = each.type_ == MemberServiceType::LoadBalancer;
-        common("spec.service.perMember", balanced, &each.labels, &each.external, found);
-    }
-}
-
-/// Checks the rules for every Service.
-fn common(
-    path: &str,
-    balanced: bool,
-    labels: &BTreeMap<String, String>,
-    external: &ExternalAccess,
-    found: &mut Vec<Violation>,
-) {
-    let (class, ranges) = (&external.load_balancer_class, &external.load_balancer_source_ranges);
-    let checks = [
-        ("labels", labels.keys().any(|key| OWN_LABELS.contains(&key.as_str())), LABEL_MESSAGE),
-        ("labels", !labels.values().all(|value| value.is_empty() || is_word(value)), VALUE_MESSAGE),
-        ("loadBalancerClass", class.is_some() && !balanced, BALANCER_MESSAGE),
-        (
-            "loadBalancerClass",
-            class.as_deref().is_some_and(|class| !is_qualified_name(class)),
-            CLASS_NAME_MESSAGE,
-        ),
-        ("loadBalancerSourceRanges", !ranges.is_empty() && !balanced, BALANCER_MESSAGE),
-        ("loadBalancerSourceRanges", !ranges.iter().all(|range| is_network(range)), RANGES_MESSAGE),
-    ];
-    refuse(path, &checks, found);
-}
-
-fn refuse(path: &str, checks: &[(&str, bool, &str)], found: &mut Vec<Violation>) {
-    let wrong = checks.iter().filter(|(_, wrong, _)| *wrong);
-    found.extend(wrong.map(|(field, _, message)| violation(format!("{path}.{field}"), *message)));
-}
-
-/// Checks the rules for a change offline.
-pub(super) fn validate_update(new: &ServiceSpec, old: &ServiceSpec, found: &mut Vec<Violation>) {
-    let first = |service: &ServiceSpec| service.families.ip_families.first().copied();
-    let moved = first(new).zip(first(old)).is_some_and(|(now, was)| now != was);
-    let class = |service: &ServiceSpec| {
-        (service.type_ == ServiceType::LoadBalancer).then(|| service.external.load_balancer_class.clone())
-    };
-    let changed = class(new).zip(class(old)).is_some_and(|(now, was)| now != was);
-    let checks = [("ipFamilies", moved, FIRST_MESSAGE), ("loadBalancerClass", changed, CLASS_MESSAGE)];
-    refuse("spec.service", &checks, found);
-    let class = |service: &ServiceSpec| {
-        let each = service.per_member.as_ref()?;
-        (each.type_ == MemberServiceType::LoadBalancer).then(|| each.external.load_balancer_class.clone())
-    };
-    let changed = class(new).zip(class(old)).is_some_and(|(now, was)| now != was);
-    refuse("spec.service.perMember", &[("loadBalancerClass", changed, CLASS_MESSAGE)], found);
-}
-
-/// Whether `text` is valid as the value of a label, or as the name in a key.
-pub(super) fn is_word(text: &str) -> bool {
-    let ends = |end: Option<char>| end.is_some_and(|end| end.is_ascii_alphanumeric());
-    text.len() <= 63
-        && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte))
-        && ends(text.chars().next())
-        && ends(text.chars().next_back())
-}
-
-/// Whether `text` is valid as the key of a label.
-pub(super) fn is_qualified_name(text: &str) -> bool {
-    match text.split_once('/') {
-        Some((domain, name)) => is_domain(domain) && is_word(name),
-        None => is_word(text),
-    }
-}
-
-/// Whether the API server accepts `text` as a network. The prefix length must have no leading zeros, the address no
-/// bits after the prefix, and an IPv4 address must not be in the form of an IPv6 one.
-fn is_network(text: &str) -> bool {
-    let mapped = |address| matches!(address, IpAddr::V6(address) if address.to_ipv4_mapped().is_some());
-    text.parse::<IpNet>().is_ok_and(|network| {
-        network == network.trunc()
-            && !mapped(network.addr())
-            && text.ends_with(&format!("/{}", network.prefix_len()))
     })
 }

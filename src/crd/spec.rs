@@ -1,6 +1,4 @@
 //! `ZkEnsemble.spec`: what the user asks for, with the CEL rules that the API server enforces.
-//!
-//! The texts of the rules are constants, because [`super::validate`] uses the same messages offline.
 
 // The schema derive repeats each struct inside a function body, where `pub` has no effect.
 #![allow(unreachable_pub)]
@@ -30,27 +28,25 @@ use super::{config_keys, config_refusals};
 pub const MAX_VOTERS: i32 = 7;
 /// The maximum number of observers.
 pub const MAX_OBSERVERS: i32 = 16;
-/// Longest resource name. The names of members, Services and labels are longer, and must not exceed 63 characters.
-pub(crate) const MAX_NAME: usize = 40;
 /// The maximum number of entries in `spec.config`. There are fewer allowed keys.
-pub(crate) const MAX_CONFIG: usize = 128;
+const MAX_CONFIG: usize = 128;
 /// Longest configuration value in characters.
-pub(crate) const MAX_CONFIG_VALUE: usize = 512;
+const MAX_CONFIG_VALUE: usize = 512;
 
-pub(crate) const NAME_MESSAGE: &str =
+/// The names of members, Services and labels are longer than that of the resource, and must not exceed 63 characters.
+const NAME_MESSAGE: &str =
     "must be a DNS label of at most 40 characters that starts with a letter; members are named after it";
 pub const ODD_MESSAGE: &str =
     "must be odd: an even number of voters tolerates no more failures than one voter fewer";
-pub(crate) const IMAGE_MESSAGE: &str = "must not be empty or contain spaces";
-pub(crate) const SIZE_MESSAGE: &str = "must be a size such as 10Gi, and more than zero";
-pub(crate) const TIME_MESSAGE: &str = "must be a time such as 30m or 1h30m";
-pub(crate) const GROW_MESSAGE: &str =
+const IMAGE_MESSAGE: &str = "must not be empty or contain spaces";
+const SIZE_MESSAGE: &str = "must be a size such as 10Gi, and more than zero";
+const GROW_MESSAGE: &str =
     "must not be less than what the largest volume has (status.volumes): a volume cannot be shrunk";
-pub(crate) const MAX_MESSAGE: &str = "must not be smaller than spec.storage.size";
-pub(crate) const LOG_MESSAGE: &str = "cannot be added or removed: logs would be left behind";
-pub(crate) const CLASS_MESSAGE: &str =
+const MAX_MESSAGE: &str = "must not be smaller than spec.storage.size";
+const LOG_MESSAGE: &str = "cannot be added or removed: logs would be left behind";
+const CLASS_MESSAGE: &str =
     "cannot change with one voter, because no other member has its data: first set spec.replicas to 3";
-pub(crate) const DOMAIN_MESSAGE: &str = "is immutable: members know each other by names in it";
+const DOMAIN_MESSAGE: &str = "is immutable: members know each other by names in it";
 
 const DATA_CLASS_MOVES: &str = "self.spec.replicas > 1 || \
     (has(self.spec.storage.storageClassName) ? self.spec.storage.storageClassName : '') == \
@@ -443,7 +439,7 @@ impl Default for RolloutSpec {
 }
 
 /// The number of seconds of a text such as `1h30m`.
-pub(super) fn duration_seconds(text: &str) -> Option<i64> {
+fn duration_seconds(text: &str) -> Option<i64> {
     let plain = text.bytes().all(|byte| byte.is_ascii_digit() || b"hms".contains(&byte));
     let duration: SignedDuration = text.parse().ok().filter(|_| plain)?;
     Some(duration.as_secs())

@@ -8,11 +8,20 @@ use std::sync::LazyLock;
 use serde_json::Value;
 
 use super::spec::ZkEnsemble;
-use super::validate::{Violation, validate};
 
 /// A test compares the file with [`crate::generate::fields`].
 static FIELDS: LazyLock<Value> =
     LazyLock::new(|| serde_json::from_str(include_str!("fields.json")).expect("the file is generated"));
+
+/// One error in a resource.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{field}: {message}")]
+pub struct Violation {
+    /// Path of the field, for example `spec.replicas`.
+    pub field: String,
+    /// What is wrong with the field.
+    pub message: String,
+}
 
 /// Why a text is not a valid `ZkEnsemble`.
 #[derive(Debug, thiserror::Error)]
@@ -28,8 +37,8 @@ pub enum ReadError {
     Invalid(Vec<Violation>),
 }
 
-/// Reads and validates one resource. It ignores `status`, as the API server does. `kubectl get -o yaml` writes a
-/// status, and the operator must not treat it as its own findings.
+/// Reads one resource, and checks the names and types of its fields, but not the rules of the CRD. It ignores `status`, as the
+/// API server does. `kubectl get -o yaml` writes a status, and the operator must not treat it as its own findings.
 ///
 /// # Errors
 /// All errors of the resource, each with the path of its field.
@@ -52,11 +61,8 @@ pub fn read(text: &str) -> Result<ZkEnsemble, ReadError> {
     if !found.is_empty() {
         return Err(ReadError::Invalid(found));
     }
-    let ensemble: ZkEnsemble = serde_path_to_error::deserialize(value).map_err(|error| {
-        ReadError::Invalid(vec![at(&error.path().to_string(), &error.inner().to_string())])
-    })?;
-    let found = validate(&ensemble);
-    if found.is_empty() { Ok(ensemble) } else { Err(ReadError::Invalid(found)) }
+    serde_path_to_error::deserialize(value)
+        .map_err(|error| ReadError::Invalid(vec![at(&error.path().to_string(), &error.inner().to_string())]))
 }
 
 /// Reads any type from YAML and checks nothing else. Tests use it for their samples: serde compiles the YAML parser again for
@@ -135,8 +141,7 @@ fn wrong_type(schema: &Value, value: &Value) -> Option<String> {
     (!right).then(|| format!("must be of type {}", schema["type"].as_str().unwrap_or("object")))
 }
 
-/// The message for a value that has the right type and does not fit into the field. [`validate`] checks narrower
-/// ranges.
+/// The message for a value that has the right type and does not fit into the field.
 fn wrong_value(schema: &Value, value: &Value) -> Option<String> {
     if let (Some(allowed), Value::String(_)) = (schema["enum"].as_array(), value)
         && !allowed.contains(value)

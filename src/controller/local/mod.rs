@@ -4,7 +4,7 @@
 //! plans, carries out steps and reports. A step that takes time, such as a drain, is a state of the child process,
 //! which the next reconcile observes. As on a cluster, requests to members go to their admin port, with a token.
 //!
-//! Only `cli` imports this folder.
+//! Only `cli` imports this folder. The tests of the CRD use its [`validate()`].
 
 mod banner;
 mod binary;
@@ -16,6 +16,7 @@ mod steps;
 mod supervisor;
 #[cfg(test)]
 mod tests;
+mod validate;
 
 use std::path::{Path, PathBuf};
 use std::time::Instant;
@@ -31,6 +32,7 @@ use self::binary::Binary;
 use self::directory::Root;
 use self::machine::{LAST_TIMEOUT, Machine, RECONCILE_INTERVAL};
 use self::source::ManifestFile;
+pub use self::validate::validate;
 use crate::admin::{self, AdminPortData};
 use crate::args::LocalArgs;
 

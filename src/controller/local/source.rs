@@ -3,9 +3,11 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
-use zk_crd::validate::validate_update;
+use zk_crd::strict::ReadError;
 use zk_crd::{ZkEnsemble, strict};
 use zk_text::file::{GARBLED, is_garbled};
+
+use super::validate::validate;
 
 /// The file, its last text, and the last valid ensemble.
 pub(super) struct ManifestFile {
@@ -25,7 +27,8 @@ fn poll_text(path: &Path) -> FileText {
     zk_text::file::read(path).map_err(|error| format!("{} cannot be read: {error}", path.display()))
 }
 
-fn read(text: &str) -> anyhow::Result<ZkEnsemble> {
+/// The valid ensemble in `text`, which replaces `old` if there is one.
+fn read(text: &str, old: Option<&ZkEnsemble>) -> anyhow::Result<ZkEnsemble> {
     let ensemble = strict::read(text)?;
 
     // A comment may be in any encoding, and the resource has no comments any more.
@@ -34,6 +37,9 @@ fn read(text: &str) -> anyhow::Result<ZkEnsemble> {
         let line = text.lines().position(has_garbled_value).unwrap_or_default() + 1;
         anyhow::bail!("line {line} {GARBLED}");
     }
+
+    let violations = validate(&ensemble, old);
+    anyhow::ensure!(violations.is_empty(), ReadError::Invalid(violations));
 
     let spec = &ensemble.spec;
     for (field, set) in [
@@ -57,7 +63,7 @@ impl ManifestFile {
     pub(super) fn open(path: &Path) -> anyhow::Result<Self> {
         let text = zk_text::file::read(path).with_context(|| format!("cannot read {}", path.display()))?;
         let mut ensemble =
-            read(&text).with_context(|| format!("{} is not a valid ensemble", path.display()))?;
+            read(&text, None).with_context(|| format!("{} is not a valid ensemble", path.display()))?;
         ensemble.metadata.generation = Some(1);
         Ok(Self { path: path.to_owned(), settled: Ok(text), fresh: None, ensemble })
     }
@@ -99,15 +105,10 @@ impl ManifestFile {
     }
 
     fn take(&mut self, text: &str) -> ManifestEdit {
-        let mut new = match read(text) {
+        let mut new = match read(text, Some(&self.ensemble)) {
             Ok(new) => new,
             Err(error) => return ManifestEdit::Refused(error.to_string()),
         };
-        let violations = validate_update(&new, &self.ensemble);
-        if !violations.is_empty() {
-            let list: Vec<String> = violations.iter().map(ToString::to_string).collect();
-            return ManifestEdit::Refused(list.join("\n  "));
-        }
         // As in the API server, the generation counts changes of the spec.
         let generation = self.ensemble.metadata.generation.unwrap_or_default();
         new.metadata.generation = Some(generation + i64::from(new.spec != self.ensemble.spec));

@@ -1,12 +1,11 @@
-//! `spec.config` at the bounds of every key: the CEL rules, the offline rules and zk-server's own parser agree, and
+//! `spec.config` at the bounds of every key: the rules of the CRD and zk-server's own parser agree, and
 //! nothing that is accepted is without effect.
 
 use std::path::Path;
 
-use kube::core::cel::{CompiledSchema, Validator, compile_schema};
 use serde_json::json;
-use zk_crd::validate::validate;
-use zk_crd::{ValueKind, ZkEnsemble, config_keys, generate};
+use zk_controller::local::validate;
+use zk_crd::{ValueKind, ZkEnsemble, config_keys};
 use zk_plan::{Layout, MemberId, Membership, TransitionLevel, TransitionStage, zoo_cfg};
 use zk_server::config::keys::{Treatment, treatment, with_effect};
 use zk_server::config::{Sources, load};
@@ -19,24 +18,6 @@ fn with(config: &[(&str, &str)]) -> ZkEnsemble {
         "spec": { "config": config, "tls": { "client": { "secretName": "a" }, "quorum": { "secretName": "b" } } }
     });
     serde_json::from_value(value).expect("the case has the right types")
-}
-
-/// The CEL rules of `spec.config`, compiled once.
-struct Rules(Validator, CompiledSchema);
-
-impl Rules {
-    fn new() -> Self {
-        Self(
-            Validator::new(),
-            compile_schema(&generate::schema()["properties"]["spec"]["properties"]["config"]),
-        )
-    }
-
-    fn check(&self, ensemble: &ZkEnsemble) -> Result<(), String> {
-        self.0
-            .validate_compiled(&self.1, &json!(ensemble.spec.config), None)
-            .map_err(|errors| errors.to_string())
-    }
 }
 
 /// What the server's parser says of member 1 of `ensemble`: its errors and its warnings.
@@ -57,13 +38,11 @@ fn server_says(ensemble: &ZkEnsemble, step: TransitionLevel, directory: &Path) -
     }
 }
 
-/// Checks that both sets of rules answer `valid`, and that the server accepts valid settings without a warning.
-fn check(config: &[(&str, &str)], valid: bool, rules: &Rules, directory: &Path) {
+/// Checks that the rules answer `valid`, and that the server accepts valid settings without a warning.
+fn check(config: &[(&str, &str)], valid: bool, directory: &Path) {
     let ensemble = with(config);
-    let found = validate(&ensemble);
-    assert_eq!(found.is_empty(), valid, "offline, {config:?}: {found:?}");
-    let cel = rules.check(&ensemble);
-    assert_eq!(cel.is_ok(), valid, "CEL, {config:?}: {cel:?}");
+    let found = validate(&ensemble, None);
+    assert_eq!(found.is_empty(), valid, "{config:?}: {found:?}");
     if valid {
         let (errors, warnings) = server_says(&ensemble, TransitionLevel::Required, directory);
         assert!(errors.is_empty(), "the server refuses {config:?}: {errors:?}");
@@ -141,14 +120,13 @@ fn cases(kind: ValueKind) -> Vec<(String, bool)> {
 #[test]
 fn every_key_is_accepted_at_its_bounds_and_refused_beyond_by_all_that_check_it() {
     let directory = tempfile::tempdir().expect("a directory");
-    let rules = Rules::new();
     for key in config_keys() {
         for (value, valid) in cases(key.kind) {
             let config: Vec<(&str, &str)> = [(key.name, value.as_str())]
                 .into_iter()
                 .chain(companions(key.name).iter().copied())
                 .collect();
-            check(&config, valid, &rules, directory.path());
+            check(&config, valid, directory.path());
         }
     }
 }
@@ -158,7 +136,6 @@ fn every_key_is_accepted_at_its_bounds_and_refused_beyond_by_all_that_check_it()
 #[test]
 fn session_timeouts_that_contradict_each_other_are_refused() {
     let directory = tempfile::tempdir().expect("a directory");
-    let rules = Rules::new();
     let cases: [(&[(&str, &str)], bool); 9] = [
         (&[("minSessionTimeout", "5000"), ("maxSessionTimeout", "4999")], false),
         (&[("minSessionTimeout", "5000"), ("maxSessionTimeout", "5000")], true),
@@ -171,7 +148,7 @@ fn session_timeouts_that_contradict_each_other_are_refused() {
         (&[("tickTime", "500"), ("minSessionTimeout", "10001")], false),
     ];
     for (config, valid) in cases {
-        check(config, valid, &rules, directory.path());
+        check(config, valid, directory.path());
         let (errors, _) = server_says(&with(config), TransitionLevel::Off, directory.path());
         assert_eq!(errors.is_empty(), valid, "the server on {config:?}: {errors:?}");
     }
@@ -187,19 +164,16 @@ fn no_key_is_accepted_that_the_server_does_not_use() {
             key.name
         );
     }
-    assert!(!validate(&with(&[("leaderServes", "false")])).is_empty());
+    assert!(!validate(&with(&[("leaderServes", "false")]), None).is_empty());
 }
 
 /// Fault: the API server said that some key may not be set, but neither which one nor why.
 #[test]
 fn each_setting_of_the_server_may_be_set_or_the_refusal_names_it_and_the_reason() {
-    let rules = Rules::new();
     let refusal = |key: &str| {
         let ensemble = with(&[("tickTime", "500"), (key, "1")]);
-        let offline = validate(&ensemble).pop().expect("a refusal").message;
-        let cel = rules.check(&ensemble).expect_err("a refusal");
-        assert!(cel.contains(&format!("{key} {offline}")), "{cel}");
-        offline
+        let message = validate(&ensemble, None).pop().expect("a refusal").message;
+        message.strip_prefix(key).expect(&message).to_owned()
     };
     let unknown = refusal("snapCont");
     for key in with_effect().filter(|key| config_keys().all(|allowed| allowed.name != key)) {

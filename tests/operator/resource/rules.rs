@@ -1,9 +1,10 @@
-//! The rules of `ZkEnsemble`: the CEL rules the API server evaluates and the offline rules answer alike, and offline
-//! answers can be read.
+//! The rules of the CRD of `ZkEnsemble`, as local mode evaluates them: what they refuse, and how a refusal reads.
 
-use kube::core::cel::{CompiledSchema, Validator, compile_schema};
+use std::collections::BTreeSet;
+
 use serde_json::{Value, json};
-use zk_crd::validate::{validate, validate_update};
+use zk_controller::local::validate;
+use zk_crd::strict::ReadError;
 use zk_crd::{VolumesStatus, ZkEnsemble, ZkEnsembleStatus, generate, strict};
 
 fn named(name: &str, spec: Value) -> ZkEnsemble {
@@ -21,33 +22,19 @@ fn pod(template: Value) -> ZkEnsemble {
     with(json!({ "podTemplate": template }))
 }
 
-/// Whether the CRD's CEL rules accept `new`. Ranges and patterns are OpenAPI's, not CEL's, so cases keep to CEL rules.
-fn cel_accepts(new: &ZkEnsemble, old: Option<&ZkEnsemble>) -> bool {
-    let json = |ensemble| serde_json::to_value(ensemble).expect("plain data");
-    thread_local! {
-        static RULES: CompiledSchema = compile_schema(&generate::schema());
-    }
-    RULES.with(|rules| Validator::new().validate_compiled(rules, &json(new), old.map(json).as_ref()).is_ok())
-}
-
-/// Checks that both sets of rules answer as each case says.
-fn agree(cases: &[(ZkEnsemble, bool)]) {
+/// Checks that each resource is valid or not, as its case says.
+fn check(cases: &[(ZkEnsemble, bool)]) {
     for (ensemble, valid) in cases {
-        let found = validate(ensemble);
-        let spec = &ensemble.spec;
-        assert_eq!(found.is_empty(), *valid, "offline, {:?}: {found:?} in {spec:?}", ensemble.metadata.name);
-        assert_eq!(cel_accepts(ensemble, None), *valid, "CEL, {:?}: {spec:?}", ensemble.metadata.name);
+        let found = validate(ensemble, None);
+        assert_eq!(found.is_empty(), *valid, "{:?}: {found:?} in {:?}", ensemble.name(), ensemble.spec);
     }
 }
 
 /// The same for changes from the first resource to the second.
-fn agree_on_changes(cases: &[(ZkEnsemble, ZkEnsemble, bool)]) {
+fn check_changes(cases: &[(ZkEnsemble, ZkEnsemble, bool)]) {
     for (old, new, valid) in cases {
-        let found = validate_update(new, old);
-        assert_eq!(found.is_empty(), *valid, "offline: {found:?} from {:?} to {:?}", old.spec, new.spec);
-        // The API server gives a changed resource the status that it had.
-        let new = ZkEnsemble { status: old.status.clone(), ..new.clone() };
-        assert_eq!(cel_accepts(&new, Some(old)), *valid, "CEL: from {:?} to {:?}", old.spec, new.spec);
+        let found = validate(new, Some(old));
+        assert_eq!(found.is_empty(), *valid, "{found:?} from {:?} to {:?}", old.spec, new.spec);
     }
 }
 
@@ -60,7 +47,7 @@ fn inherited_metadata_needs_valid_keys_that_are_not_the_operators() {
     let own = ["app.kubernetes.io/component", "app.kubernetes.io/instance", "zkensemble.dev/uid"];
     for field in ["labels", "annotations"] {
         for key in valid.iter().chain(&invalid).chain(&own) {
-            agree(&[(with(json!({ "inheritedMetadata": { field: { *key: "a" } } })), valid.contains(key))]);
+            check(&[(with(json!({ "inheritedMetadata": { field: { *key: "a" } } })), valid.contains(key))]);
         }
     }
 }
@@ -72,7 +59,7 @@ fn further_logins_are_refused_where_another_setting_defeats_them() {
         (with(spec), valid)
     };
     let tls = |asked: &str| json!({ "tls": { "client": { "secretName": "b", "clientAuth": asked } } });
-    agree(&[
+    check(&[
         case("ZkNode", true, json!({}), true),
         case("ZkNode", false, json!({}), false),
         case("ZkNode", true, json!({ "config": { "DigestAuthenticationProvider.enabled": "false" } }), false),
@@ -84,9 +71,9 @@ fn further_logins_are_refused_where_another_setting_defeats_them() {
 }
 
 #[test]
-fn cel_and_offline_rules_agree_on_tls() {
+fn tls_needs_a_side_and_one_issuer_for_each_secret() {
     let tls = |tls| with(json!({ "tls": tls }));
-    agree(&[
+    check(&[
         (tls(json!({ "client": { "secretName": "a" }, "quorum": { "secretName": "a.b" } })), true),
         (tls(json!({ "client": { "secretName": "a", "clientAuth": "None", "plaintext": false } })), true),
         (tls(json!({})), false),
@@ -95,7 +82,7 @@ fn cel_and_offline_rules_agree_on_tls() {
         |secret: &str, issuer: &str| json!({ "secretName": secret, "issuerRef": { "name": issuer } });
     let spelled =
         json!({ "secretName": "a", "issuerRef": { "name": "x", "kind": "Issuer" }, "dnsNames": ["b"] });
-    agree(&[
+    check(&[
         (tls(json!({ "client": spelled, "quorum": issued("a", "x") })), true),
         (tls(json!({ "client": issued("a", "x"), "quorum": issued("b", "y") })), true),
         (tls(json!({ "client": issued("a", "x"), "quorum": { "secretName": "a" } })), true),
@@ -126,7 +113,7 @@ fn an_ensemble_has_one_origin_and_keeps_its_ids() {
         (from(json!({ "file": true, "backup": { "source": source } })), None, false),
         (from(json!({ "backup": { "source": source, "time": "t", "zxid": "0x1" } })), None, false),
     ] {
-        assert_eq!(cel_accepts(&new, before.as_ref()), valid, "{:?}", new.spec.bootstrap);
+        assert_eq!(validate(&new, before.as_ref()).is_empty(), valid, "{:?}", new.spec.bootstrap);
     }
 }
 
@@ -162,7 +149,7 @@ fn no_pod_may_use_a_secret_of_the_operators() {
     };
     for (secret, valid) in [("zoo-acts", false), ("other-acts", false), ("acts", true), ("zoo-acts-2", true)]
     {
-        agree(&references(secret).into_iter().map(|ensemble| (ensemble, valid)).collect::<Vec<_>>());
+        check(&references(secret).into_iter().map(|ensemble| (ensemble, valid)).collect::<Vec<_>>());
     }
     let text =
         refusal("{ podTemplate: { sidecars: [{ name: a, envFrom: [{ secretRef: { name: zoo-acts } }] }] } }");
@@ -223,11 +210,11 @@ fn the_server_mounts_volumes_of_the_template_outside_of_its_own_directories() {
     ];
     cases.extend(free.map(|path| (mount("v", path), true)));
     cases.extend(taken.map(|path| (mount("v", path), false)));
-    agree(&cases);
+    check(&cases);
 }
 
 #[test]
-fn cel_and_offline_rules_agree_on_services() {
+fn a_service_takes_what_kubernetes_takes() {
     let service = |service| with(json!({ "service": service }));
     let member = |mut member: Value| {
         member["type"] = member.get("type").cloned().unwrap_or_else(|| "LoadBalancer".into());
@@ -238,7 +225,7 @@ fn cel_and_offline_rules_agree_on_services() {
     let families = |policy, families| {
         service(json!({ "type": "ClusterIP", "ipFamilyPolicy": policy, "ipFamilies": families }))
     };
-    agree(&[
+    check(&[
         (range("203.0.113.0/24"), true),
         (range("203.0.113.7/32"), true),
         (range("0.0.0.0/0"), true),
@@ -285,7 +272,7 @@ fn cel_and_offline_rules_agree_on_services() {
 }
 
 #[test]
-fn cel_and_offline_rules_agree_on_every_resource() {
+fn a_new_resource_is_checked() {
     let cases = [
         (with(json!({})), true),
         (with(json!({ "replicas": 1 })), true),
@@ -347,11 +334,11 @@ fn cel_and_offline_rules_agree_on_every_resource() {
         (named(&"z".repeat(40), json!({})), true),
         (named(&"z".repeat(41), json!({})), false),
     ];
-    agree(&cases);
+    check(&cases);
 }
 
 #[test]
-fn cel_and_offline_rules_agree_on_every_change() {
+fn a_change_must_strand_no_data() {
     let size = |size: &str| with(json!({ "storage": { "size": size } }));
     let class = |class: &str| with(json!({ "storage": { "storageClassName": class } }));
     let log = |size: &str| with(json!({ "storage": { "log": { "size": size } } }));
@@ -393,17 +380,17 @@ fn cel_and_offline_rules_agree_on_every_change() {
         (with(json!({ "replicas": 3 })), with(json!({ "replicas": 4 })), false),
         (with(json!({})), with(json!({ "resync": { "policy": "Manual" } })), true),
     ];
-    agree_on_changes(&cases);
+    check_changes(&cases);
 }
 
 #[test]
-fn cel_and_offline_rules_agree_on_changes_of_services() {
+fn a_service_keeps_its_family_and_its_class() {
     let families = |families| with(json!({ "service": { "ipFamilies": families } }));
     let balancer = |class| json!({ "type": "LoadBalancer", "loadBalancerClass": class });
     let service = |class| with(json!({ "service": balancer(class) }));
     let member = |class| with(json!({ "service": { "perMember": balancer(class) } }));
     let typed = |kind| with(json!({ "service": { "type": kind } }));
-    agree_on_changes(&[
+    check_changes(&[
         (families(json!(["IPv4"])), families(json!(["IPv4"])), true),
         (families(json!(["IPv4"])), families(json!(["IPv6"])), false),
         (families(json!(["IPv4"])), with(json!({})), true),
@@ -419,7 +406,7 @@ fn cel_and_offline_rules_agree_on_changes_of_services() {
 }
 
 #[test]
-fn ranges_are_checked_offline_as_openapi_checks_them() {
+fn ranges_lengths_and_patterns_are_checked() {
     for spec in [
         json!({ "replicas": 9 }),
         json!({ "replicas": -1 }),
@@ -430,6 +417,7 @@ fn ranges_are_checked_offline_as_openapi_checks_them() {
         json!({ "storage": { "autoExpand": { "max": "much" } } }),
         json!({ "storage": { "autoExpand": { "max": "1Ti", "threshold": 20 } } }),
         json!({ "version": "a b" }),
+        json!({ "image": "a".repeat(513) }),
         json!({ "tls": { "quorum": { "secretName": "A b" } } }),
         json!({ "auth": { "secretName": "" } }),
         json!({ "clusterDomain": "a..b" }),
@@ -440,7 +428,7 @@ fn ranges_are_checked_offline_as_openapi_checks_them() {
         json!({ "replaceLostMembersAfter": "10m1h" }),
     ] {
         let ensemble = with(spec.clone());
-        assert!(!validate(&ensemble).is_empty(), "{spec} is out of range");
+        assert!(!validate(&ensemble, None).is_empty(), "{spec} is out of range");
     }
 }
 
@@ -448,7 +436,30 @@ fn refusal(spec: &str) -> String {
     let text = format!(
         "apiVersion: zkensemble.dev/v1alpha1\nkind: ZkEnsemble\nmetadata: {{ name: zoo }}\nspec: {spec}\n"
     );
-    strict::read(&text).expect_err("the spec is wrong").to_string()
+    let error = match strict::read(&text) {
+        Ok(ensemble) => ReadError::Invalid(validate(&ensemble, None)),
+        Err(error) => error,
+    };
+    error.to_string()
+}
+
+/// Fault: `2Gb` was accepted, and no member came.
+#[test]
+fn an_amount_is_what_kubernetes_can_read() {
+    let good = ["2Gi", "500m", "0.5", "1.", ".5", "+1", "1e3", "1E", "1.5E-2", "128974848", "100Ei"];
+    let bad = ["2Gb", "2GB", "2 Gi", "", "Gi", ".", "2gi", "2Ki5", "1e", "e3", "1.2.3", "2\u{661}"];
+    for amount in good.iter().chain(&bad) {
+        check(&[(with(json!({ "resources": { "limits": { "memory": amount } } })), good.contains(amount))]);
+    }
+}
+
+#[test]
+fn a_name_is_needed_and_cannot_change() {
+    let nameless = ZkEnsemble { metadata: Default::default(), ..with(json!({})) };
+    let refusal = |new, old| ReadError::Invalid(validate(new, old)).to_string();
+    assert!(refusal(&nameless, None).starts_with("metadata.name: must be a DNS label"));
+    let (new, old) = (named("other", json!({})), with(json!({})));
+    assert_eq!(refusal(&new, Some(&old)), "metadata.name: is immutable");
 }
 
 #[test]
@@ -466,16 +477,14 @@ fn a_refusal_names_the_field_and_says_what_to_write() {
     );
     assert_eq!(
         refusal("{ config: { snapCount: \"0\" } }"),
-        "spec.config[snapCount]: must be a whole number from 2 to 999999999, is \"0\""
+        "spec.config: snapCount must be a whole number from 2 to 999999999"
     );
-    // Fault: it was accepted, and no member came.
-    assert_eq!(
-        refusal("{ resources: { limits: { memory: 2Gb, cpu: 2 } } }"),
-        "spec.resources.limits.memory: must be an amount such as 500m, 2 or 4Gi, is \"2Gb\""
-    );
-    assert_eq!(
-        refusal("{ podTemplate: { sidecars: [{ name: a, resources: { requests: { cpu: one } } }] } }"),
-        "spec.podTemplate.sidecars[0].resources.requests.cpu: must be an amount such as 500m, 2 or 4Gi, is \"one\""
+    let amount =
+        refusal("{ podTemplate: { sidecars: [{ name: a, resources: { requests: { cpu: one } } }] } }");
+    assert!(
+        amount
+            .starts_with("spec.podTemplate.sidecars[0].resources.requests.cpu: 'one' does not match pattern"),
+        "{amount}"
     );
     assert_eq!(
         refusal("{ service: { loadBalancerSourceRanges: [203.0.113.0/24] } }"),
@@ -485,8 +494,10 @@ fn a_refusal_names_the_field_and_says_what_to_write() {
         refusal("{ service: { perMember: { type: ClusterIP } } }"),
         "spec.service.perMember.type: must be NodePort or LoadBalancer, is \"ClusterIP\""
     );
-    let several = refusal("{ replicas: 8, observers: 20 }");
-    assert_eq!(several.lines().count(), 3, "every fault is told at once: {several}");
+    assert_eq!(
+        refusal("{ replicas: 9, observers: 20 }").lines().map(str::trim).collect::<BTreeSet<_>>(),
+        ["spec.observers: must be at most 16, is 20", "spec.replicas: must be at most 7, is 9"].into()
+    );
 }
 
 #[test]
@@ -506,7 +517,7 @@ fn the_examples_are_valid_and_the_api_server_would_take_them() {
         // Objects of other kinds may follow the ensemble.
         let text = text.split_once("\n---\n").map_or(text.as_str(), |(first, _)| first);
         let ensemble = strict::read(text).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
-        assert!(cel_accepts(&ensemble, None), "{}", path.display());
+        assert_eq!(validate(&ensemble, None), [], "{}", path.display());
     }
 }
 

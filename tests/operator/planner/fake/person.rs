@@ -82,7 +82,7 @@ impl Fake {
                 merge(&mut resource, serde_json::from_str(patch.trim_matches('\'')).expect("JSON"));
                 self.ensemble = serde_json::from_value(resource).expect("a resource");
                 self.record_memory_limit();
-                assert_eq!(zk_crd::validate::validate(&self.ensemble), [], "{command}");
+                assert_eq!(zk_controller::local::validate(&self.ensemble, None), [], "{command}");
             }
             _ => panic!("the status names a command that heals nothing: {command}\n{}", self.picture()),
         }
