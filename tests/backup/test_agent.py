@@ -3,6 +3,7 @@
 import re
 import shutil
 import signal
+import tarfile
 from datetime import datetime
 from urllib.error import HTTPError
 from urllib.request import Request, urlopen
@@ -14,6 +15,8 @@ from zkharness.azure import Azure, signature
 from zkharness.certificates import Authority
 from zkharness.clients import client, tree_at
 from zkharness.clocks import DAY, Clock
+from zkharness.cluster_samples import folder_of, objects_of
+from zkharness.places import STORING_BUILDS
 from zkharness.s3 import S3
 from zkharness.servers import JAVA, REPO, Member, wait_until
 from zkharness.variants import slow
@@ -136,6 +139,15 @@ def test_a_backup_of_each_format_stays_readable(tmp_path, sample, digest):
     shutil.copytree(REPO / "tests/backup" / sample, tmp_path / "volume/zk")
     assert restored(tmp_path) == digest
     assert "ensemble zoo" in plugin("drill", "--from", tmp_path / "volume/zk")
+
+
+# The first build has no backups.
+@pytest.mark.parametrize("commit", STORING_BUILDS[1:])
+def test_the_backup_of_each_build_restores_the_tree_that_its_agent_has_verified(tmp_path, commit):
+    [verified] = [item["status"]["backup"]["lastVerification"] for item in objects_of(commit) if item["kind"] == "ZkEnsemble"]
+    with tarfile.open(folder_of(commit) / "backups.tar.gz") as files:
+        files.extractall(tmp_path / "volume", filter="data")
+    assert restored(tmp_path, zxid=verified["zxid"]) == verified["digest"]
 
 
 def test_an_agent_goes_on_from_backups_of_format_1(single, tmp_path):

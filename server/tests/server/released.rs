@@ -1,4 +1,4 @@
-//! A data directory that the last release wrote opens intact.
+//! A data directory that the first build wrote opens intact.
 //!
 //! `golden/released` is from a server of commit 8d58c3f that took five writes, was fenced, and stopped.
 

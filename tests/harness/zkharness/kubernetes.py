@@ -111,9 +111,9 @@ def node_is_ready(name: str) -> bool:
 class Namespace:
     """A namespace of one test, and all that is in it."""
 
-    def __init__(self, test: str) -> None:
+    def __init__(self, test: str, is_unique: bool = True) -> None:
         words = re.sub(r"[^a-z0-9]+", "-", test.lower()).strip("-")
-        self.name = f"{words[:NAME_MAX].rstrip('-')}-{uuid.uuid4().hex[:6]}"
+        self.name = f"{words[:NAME_MAX].rstrip('-')}-{uuid.uuid4().hex[:6]}" if is_unique else words
         kubectl("create", "namespace", self.name)
 
     def kubectl(self, *arguments: object, **options: Unpack[CallOptions]) -> str:

@@ -97,15 +97,19 @@ def corrupt_memory(folder: str, old: bytes, new: bytes) -> None:
     print(changed)
 
 
+def locate(namespace: Namespace, claim: str) -> tuple[str, str]:
+    """The node that has the volume of a PVC, and the place where it mounts that volume."""
+    name = namespace.get("pvc", claim)["spec"]["volumeName"]
+    affinity = kubectl("get", "pv", name, "-o", "jsonpath={.spec.nodeAffinity.required.nodeSelectorTerms[0].matchExpressions[0].values[0]}")
+    return affinity.strip(), f"{VOLUMES}/{name}"
+
+
 class Volume:
     """The volume for the data of one pod."""
 
     def __init__(self, namespace: Namespace, pod: str) -> None:
         self.namespace, self.pod = namespace, pod
-        name = namespace.get("pvc", f"data-{pod}")["spec"]["volumeName"]
-        affinity = kubectl("get", "pv", name, "-o", "jsonpath={.spec.nodeAffinity.required.nodeSelectorTerms[0].matchExpressions[0].values[0]}")
-        self.node = affinity.strip()
-        self.root = f"{VOLUMES}/{name}"
+        self.node, self.root = locate(namespace, f"data-{pod}")
         self.data = f"{self.root}/{DATA}"
 
     def shell(self, script: str) -> str:

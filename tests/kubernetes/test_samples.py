@@ -1,0 +1,68 @@
+"""The operator takes over what any build has stored on a cluster, without the programs of that build."""
+
+import json
+
+import pytest
+from zkharness.chroots import READY, credentials, expect
+from zkharness.clients import client
+from zkharness.cluster_samples import namespace_of, objects_of, restore
+from zkharness.operators import Operator
+from zkharness.places import STORING_BUILDS, VERSION
+from zkharness.resources import ZkEnsemble
+from zkharness.servers import wait_until
+
+# It has each kind of object, each in its oldest form: a StatefulSet that owns PVCs, chroots without records, and a Secret without its label.
+IN_SLICE = "fc38864"
+
+
+@pytest.fixture(params=[pytest.param(commit, marks=pytest.mark.slice if commit == IN_SLICE else ()) for commit in STORING_BUILDS])
+def commit(request):
+    return request.param
+
+
+@pytest.fixture
+def namespace(commit, crd):
+    made = namespace_of(commit)
+    restore(made, commit)
+    yield made
+    made.delete()
+
+
+def owners_of_data(namespace):
+    claims = [claim["metadata"] for name, claim in namespace.list("pvc").items() if name.startswith("data-")]
+    return {tuple(owner["kind"] for owner in claim.get("ownerReferences", [])) for claim in claims}
+
+
+def assert_chroots_go_on(zoo):
+    namespace = zoo.namespace
+    for name, login in (("generated", credentials(namespace, "generated")), ("own", "app:mine")):
+        # The new generation shows that the present operator has applied the resource.
+        expect(namespace, READY, name, quota={"count": 5}, reclaimPolicy="Retain")
+        with client(zoo.address(), auth_data=[("digest", login)]) as zk:
+            assert zk.get(f"/{name}/kept")[0] == b"here"
+            zk.create(f"/{name}/afterwards")
+
+
+def test_a_sample_opens_whole_after_its_statefulsets_are_deleted(commit, namespace, tmp_path):
+    """Fault: with the policy Delete, the first operators made the StatefulSet the owner of the PVCs."""
+    zoo, claims = ZkEnsemble(namespace), namespace.uids("pvc")
+    kinds = {item["kind"] for item in objects_of(commit)}
+    operator = Operator(namespace, tmp_path / "operator.log").start()
+    try:
+        wait_until(lambda: owners_of_data(namespace) == {("ZkEnsemble",)}, 60, "the resource owns all PVCs", pause_s=0.5)
+
+        # An ensemble that is not ready keeps the server of its last rollout, whose image this cluster lacks.
+        zoo.kubectl("patch", "--type=merge", "-p", json.dumps({"spec": {"version": VERSION}}))
+        old_pods = set(namespace.uids("pods").values())
+        namespace.kubectl("delete", "statefulset", "--all")
+        wait_until(lambda: old_pods.isdisjoint(pod["metadata"]["uid"] for pod in zoo.pods().values()), 120, "the old pods are gone", pause_s=0.5)
+        namespace.wait_ready(3, "-l", "app.kubernetes.io/component=voter")
+        zoo.wait_rolled_out()
+
+        assert {pod: zoo.served_by(pod, "/kept") for pod in zoo.pods()} == {f"zoo-{index}": b"here" for index in range(3)}
+        if "ZkNode" in kinds:
+            assert_chroots_go_on(zoo)
+        assert namespace.uids("pvc") == claims
+        assert not [name for name, claim in namespace.list("pvc").items() if "deletionTimestamp" in claim["metadata"]]
+    finally:
+        operator.stop()
