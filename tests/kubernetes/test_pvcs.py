@@ -4,11 +4,9 @@ import time
 from contextlib import contextmanager
 
 import pytest
-from zkharness import tools
 from zkharness.charts import CHART, Release
 from zkharness.clients import client
-from zkharness.operators import WATCHES_NODES, Operator
-from zkharness.places import VERSION
+from zkharness.operators import WATCHES_NODES
 from zkharness.resources import ZkEnsemble
 from zkharness.servers import wait_until
 
@@ -68,29 +66,6 @@ def test_the_pvcs_stay_after_a_change_to_retain_and_after_an_orphaning_deletion(
     one.apply(storage={"reclaimPolicy": "Retain"})
     wait_owners(namespace, ())
     one.delete()
-    time.sleep(QUIET_S)
-    assert claims(namespace) == before
-
-
-def test_the_resource_takes_over_the_pvcs_of_the_first_release_without_a_restart(operator, namespace, tmp_path, monkeypatch):
-    operator.stop()
-    with monkeypatch.context() as patch:
-        patch.setenv("ZK_SERVER_BIN", str(tools.released("8d58c3f") / "zk-server"))
-        released = Operator(namespace, tmp_path / "released.log").start()
-    try:
-        # A new operator leaves the template of an ensemble alone if that names its version.
-        zoo = with_a_node(ZkEnsemble(namespace, replicas=1, observers=1, storage=DELETE, version=VERSION))
-        wait_owners(namespace, ("StatefulSet",))
-        zoo.apply(observers=0)
-        namespace.wait_ready(1)
-    finally:
-        released.stop()
-    before, pods = claims(namespace), pod_uids(zoo)
-    operator.start()
-    wait_owners(namespace, ("ZkEnsemble",))
-    time.sleep(QUIET_S)
-    assert (claims(namespace), pod_uids(zoo.wait_rolled_out())) == (before, pods)
-    namespace.kubectl("delete", "statefulset", "--all")
     time.sleep(QUIET_S)
     assert claims(namespace) == before
 

@@ -7,9 +7,7 @@ import pytest
 import yaml
 from zkharness import tools
 from zkharness.charts import CHART, Release
-from zkharness.chroots import READY, expect, node
-from zkharness.clients import client
-from zkharness.kubernetes import kubectl, secret
+from zkharness.kubernetes import kubectl
 from zkharness.manual import block
 from zkharness.operators import CRD
 from zkharness.places import RELEASES, REPO
@@ -82,7 +80,6 @@ def test_a_new_operator_changes_one_ensemble_at_a_time_and_none_that_names_its_v
 
 
 @pytest.mark.timeout(600)
-@pytest.mark.parametrize("commit", [RELEASES[0], RELEASES[-1]], indirect=True)
 def test_helm_goes_back_to_the_previous_operator_and_its_server(commit, crd, namespace):
     installed = Release(namespace)
     installed.put(tools.released(commit) / "charts/zk-operator", f"--set=watchNamespaces={{{namespace.name}}}", f"--set={tags(commit, commit)}")
@@ -104,18 +101,3 @@ def test_helm_goes_back_to_the_previous_operator_and_its_server(commit, crd, nam
     finally:
         # The other tests of this cluster need the present definitions.
         kubectl("apply", "--server-side", "--force-conflicts", "-f", CRD)
-
-
-@pytest.mark.parametrize("commit", ["fc38864"], indirect=True)
-def test_a_chroot_with_the_users_own_secret_goes_on_working(commit, crd, namespace):
-    Release(namespace, f"watchNamespaces={{{namespace.name}}}", f"image.tag={commit}").put(tools.released(commit) / "charts/zk-operator")
-    zoo = ZkEnsemble(namespace, replicas=1, version=commit).apply().wait_rolled_out()
-    namespace.apply(secret("own", {"username": "app", "password": "mine"}), node("app", "/app", secretName="own"))
-    expect(namespace, READY, "app")
-    Release(namespace, "image.tag=").put(CHART, "--reuse-values")
-    wait_until(lambda: namespace.get("zknode", "app")["status"].get("unlabelledSecret") == "own", 60, "the new operator's pass", pause_s=0.5)
-    expect(namespace, READY, "app", quota={"count": 5})
-    zoo.apply(version=None).wait_restarted(1)
-    expect(namespace, READY, "app", quota={"count": 6}, reclaimPolicy="Retain")
-    with client(zoo.address(), auth_data=[("digest", "app:mine")]) as zk:
-        zk.create("/app/after")

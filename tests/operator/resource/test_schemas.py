@@ -1,4 +1,4 @@
-"""Fields of v1alpha1 are only added: each schema takes all that the schemas of the releases take."""
+"""Fields of v1alpha1 are only added: each schema takes all that the schemas of earlier builds take."""
 
 import re
 import subprocess
@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 import yaml
-from zkharness.places import RELEASES, REPO
+from zkharness.places import REPO, STORING_BUILDS
 
 Schema = dict[str, Any]
 # Quantities got the pattern of Kubernetes, and sizes two more units.
@@ -42,16 +42,16 @@ def breaks(old: Schema, new: Schema | None, path: str = "") -> Iterator[str]:
             yield from breaks(old[key], new.get(key), f"{path}[]")
 
 
-# A shallow clone lacks the releases.
+# A shallow clone lacks these commits.
 @pytest.mark.full
-@pytest.mark.parametrize("commit", RELEASES)
-def test_each_schema_takes_what_that_of_a_release_takes(commit: str) -> None:
+@pytest.mark.parametrize("commit", STORING_BUILDS)
+def test_each_schema_takes_what_that_of_an_earlier_build_takes(commit: str) -> None:
     files = subprocess.check_output(["git", "ls-tree", "--name-only", commit, "crds/"], cwd=REPO, text=True).split()
     assert "crds/zkensembles.yaml" in files
     for file in files:
         old = schema_of(subprocess.check_output(["git", "show", f"{commit}:{file}"], cwd=REPO, text=True))
         found = breaks(old, schema_of((REPO / file).read_text()))
-        assert [one for one in found if not (commit == RELEASES[0] and CHANGED_IN_FC38864.search(one))] == [], file
+        assert [one for one in found if not (commit == STORING_BUILDS[0] and CHANGED_IN_FC38864.search(one))] == [], file
 
 
 @pytest.mark.parametrize("change", [{"type": "string"}, {"maximum": 6}, {"minimum": 1}, {"enum": [3]}, {"default": 5}, {"nullable": False}])

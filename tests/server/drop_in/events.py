@@ -14,6 +14,7 @@ from hosts import Host, value_of
 from kazoo.client import KazooClient
 from zkharness.clients import client
 from zkharness.clocks import DAY, Clock
+from zkharness.places import RELEASES
 from zkharness.ports import free_port
 from zkharness.relay import Relay, chunks
 from zkharness.servers import JAVA, READY_TIMEOUT_S, wait_until
@@ -556,4 +557,4 @@ def rolling_from_java_and_back(site):
 
 @event()
 def rolling_from_the_last_release_and_back(site):
-    roll_from_and_back(site, "e21affd")
+    roll_from_and_back(site, RELEASES[-1])

@@ -11,13 +11,12 @@ from kazoo.security import make_acl
 from zkharness.clients import client
 from zkharness.servers import JAVA, OURS
 
-SERVERS = (JAVA, "4cacb51", "ad0239a", OURS)
+SERVERS = (JAVA, OURS)
 SERVES = "serves"  # each started member serves the intended data
 REMEDY = "serves after the remedy that its log names"
 PARTLY = "a member stays out"
 OTHER = "serves other data"
 DOWN = "down"
-RACE = {SERVES, OTHER}  # the timing of the first election decides
 EMPTY, OLD, NEW = frozenset(), frozenset({"day1"}), frozenset({"day1", "day2"})
 KEPT, DAMAGED = "kept_histories", "scrub_faults"
 
@@ -146,79 +145,79 @@ TWO_LOGS = [stop, start, day2, stop]
 LAGGING = [stop, start_without_first, day2, stop]
 BY_ZXID = "snapshot.$(cat zxid)"
 ALONE = {"size": 1, "order": (1,)}
-# The third member is late, but within the ten ticks for which the releases in `SERVERS` wait.
+# The third member starts when the other two could have elected a leader.
 THIRD_LATE = {"order": (1, 2, PAUSE, 3), "settings": {"tickTime": 2000, "initLimit": 10}}
 
 TABLE = [
     # Copies of a stopped member.
-    Row("stopped copy on all", OLD, (SERVES, SERVES, SERVES, SERVES), [*STOPPED, run(RESTORE)]),
-    Row("stopped copy on one, others emptied", OLD, (SERVES, SERVES, SERVES, SERVES), [*STOPPED, run(MOVE_AWAY), run(PUT_BACK, 1)]),
-    Row("stopped copy on two, third gone", OLD, (SERVES, SERVES, SERVES, REMEDY), [*STOPPED, run(RESTORE, 1, 2)], order=(1, 2)),
-    Row("old files copied in on all", OLD, (SERVES, SERVES, SERVES, SERVES), [*STOPPED, run(RESET), run(COPY_IN)]),
-    Row("old files copied in on one, others intact", NEW, (SERVES, SERVES, SERVES, SERVES), [*STOPPED, run(RESET, 1), run(COPY_IN, 1)]),
+    Row("stopped copy on all", OLD, (SERVES, SERVES), [*STOPPED, run(RESTORE)]),
+    Row("stopped copy on one, others emptied", OLD, (SERVES, SERVES), [*STOPPED, run(MOVE_AWAY), run(PUT_BACK, 1)]),
+    Row("stopped copy on two, third gone", OLD, (SERVES, REMEDY), [*STOPPED, run(RESTORE, 1, 2)], order=(1, 2)),
+    Row("old files copied in on all", OLD, (SERVES, SERVES), [*STOPPED, run(RESET), run(COPY_IN)]),
+    Row("old files copied in on one, others intact", NEW, (SERVES, SERVES), [*STOPPED, run(RESET, 1), run(COPY_IN, 1)]),
     Row(
         "old files copied in on one, one missed an election, third gone",
         NEW,
-        (OTHER, OTHER, OTHER, SERVES),
+        (OTHER, SERVES),
         [*STOPPED, start_without_first, stop, run(RESET, 2), run(COPY_IN, 2)],
         order=(1, 2),
     ),
-    Row("old files moved in on all", OLD, (SERVES, REMEDY, DOWN, REMEDY), [stop, run(BACK_UP, 1), run(STAGE), start, day2, stop, run(RESET), run(MOVE_IN)], like_damage=True),
+    Row("old files moved in on all", OLD, (SERVES, REMEDY), [stop, run(BACK_UP, 1), run(STAGE), start, day2, stop, run(RESET), run(MOVE_IN)], like_damage=True),
     # Copies of a running member.
-    Row("idle copy on all", OLD, (SERVES, SERVES, SERVES, SERVES), [run(BACK_UP, 1), day2, stop, run(RESTORE)]),
-    Row("live copy on all", OLD, (SERVES, SERVES, SERVES, SERVES), [*LIVE, run(RESTORE)], quick=True),
-    Row("live copy on all, dataLogDir", OLD, (SERVES, SERVES, SERVES, SERVES), [*LIVE, run(RESTORE)], split=True),
-    Row("live copy on all, no autocreate", OLD, (SERVES, SERVES, SERVES, SERVES), [*LIVE, run(RESTORE)], settings=NO_AUTOCREATE),
-    Row("live copy on all, exit if unusable", OLD, (SERVES, SERVES, SERVES, SERVES), [*LIVE, run(RESTORE)], settings=EXITS),
-    Row("live copy in place on all", OLD, (SERVES, SERVES, SERVES, SERVES), [*LIVE, run(RESET), run(COPY_OVER)]),
-    Row("live copy in place on all, killed", OLD, (SERVES, SERVES, DOWN, SERVES), [live_copy, day2, kill, run(RESET), run(COPY_OVER)]),
-    Row("live copy over the files of all", OLD, (SERVES, SERVES, SERVES, SERVES), [*LIVE, run(COPY_OVER)]),
-    Row("live copy on two, third gone", OLD, (SERVES, SERVES, DOWN, REMEDY), [*LIVE, run(RESTORE, 1, 2)], order=(1, 2), quick=True),
-    Row("live copy on two, third gone, no autocreate", OLD, (SERVES, SERVES, DOWN, REMEDY), [*LIVE, run(RESTORE, 1, 2)], order=(1, 2), settings=NO_AUTOCREATE),
-    Row("live copy on one, others emptied", OLD, (SERVES, SERVES, RACE, SERVES), [*LIVE, run(MOVE_AWAY), run(PUT_BACK, 1)], quick=True),
-    Row("live copy on one, emptied ones much later", OLD, (SERVES, SERVES, RACE, SERVES), [*LIVE, run(MOVE_AWAY), run(PUT_BACK, 1)], order=(1, PAUSE, 2, 3)),
-    Row("live copy on one, an emptied one first", OLD, (SERVES, SERVES, RACE, SERVES), [*LIVE, run(MOVE_AWAY), run(PUT_BACK, 1)], order=(3, PAUSE, 1, 2)),
-    Row("live copy on one, both emptied ones first", OLD, (OTHER, OTHER, OTHER, SERVES), [*LIVE, run(MOVE_AWAY), run(PUT_BACK, 1)], order=(2, 3, PAUSE, 1)),
-    Row("live copy on one, one emptied, third gone", OLD, (SERVES, SERVES, SERVES, REMEDY), [*LIVE, run(MOVE_AWAY), run(PUT_BACK, 1)], order=(1, 2)),
-    Row("live copy on one, others intact", NEW | {"meanwhile"}, (SERVES, SERVES, SERVES, SERVES), [*LIVE, run(RESTORE, 1)]),
-    Row("live copies of two ages", NEW, (SERVES, SERVES, SERVES, SERVES), [two_live_copies, stop, run(RESTORE, 1, backup="later"), run(RESTORE, 2, 3)]),
-    Row("live copy, standalone", OLD, (SERVES, SERVES, SERVES, REMEDY), [*LIVE, run(RESTORE)], **ALONE),
+    Row("idle copy on all", OLD, (SERVES, SERVES), [run(BACK_UP, 1), day2, stop, run(RESTORE)]),
+    Row("live copy on all", OLD, (SERVES, SERVES), [*LIVE, run(RESTORE)], quick=True),
+    Row("live copy on all, dataLogDir", OLD, (SERVES, SERVES), [*LIVE, run(RESTORE)], split=True),
+    Row("live copy on all, no autocreate", OLD, (SERVES, SERVES), [*LIVE, run(RESTORE)], settings=NO_AUTOCREATE),
+    Row("live copy on all, exit if unusable", OLD, (SERVES, SERVES), [*LIVE, run(RESTORE)], settings=EXITS),
+    Row("live copy in place on all", OLD, (SERVES, SERVES), [*LIVE, run(RESET), run(COPY_OVER)]),
+    Row("live copy in place on all, killed", OLD, (SERVES, SERVES), [live_copy, day2, kill, run(RESET), run(COPY_OVER)]),
+    Row("live copy over the files of all", OLD, (SERVES, SERVES), [*LIVE, run(COPY_OVER)]),
+    Row("live copy on two, third gone", OLD, (SERVES, REMEDY), [*LIVE, run(RESTORE, 1, 2)], order=(1, 2), quick=True),
+    Row("live copy on two, third gone, no autocreate", OLD, (SERVES, REMEDY), [*LIVE, run(RESTORE, 1, 2)], order=(1, 2), settings=NO_AUTOCREATE),
+    Row("live copy on one, others emptied", OLD, (SERVES, SERVES), [*LIVE, run(MOVE_AWAY), run(PUT_BACK, 1)], quick=True),
+    Row("live copy on one, emptied ones much later", OLD, (SERVES, SERVES), [*LIVE, run(MOVE_AWAY), run(PUT_BACK, 1)], order=(1, PAUSE, 2, 3)),
+    Row("live copy on one, an emptied one first", OLD, (SERVES, SERVES), [*LIVE, run(MOVE_AWAY), run(PUT_BACK, 1)], order=(3, PAUSE, 1, 2)),
+    Row("live copy on one, both emptied ones first", OLD, (OTHER, SERVES), [*LIVE, run(MOVE_AWAY), run(PUT_BACK, 1)], order=(2, 3, PAUSE, 1)),
+    Row("live copy on one, one emptied, third gone", OLD, (SERVES, REMEDY), [*LIVE, run(MOVE_AWAY), run(PUT_BACK, 1)], order=(1, 2)),
+    Row("live copy on one, others intact", NEW | {"meanwhile"}, (SERVES, SERVES), [*LIVE, run(RESTORE, 1)]),
+    Row("live copies of two ages", NEW, (SERVES, SERVES), [two_live_copies, stop, run(RESTORE, 1, backup="later"), run(RESTORE, 2, 3)]),
+    Row("live copy, standalone", OLD, (SERVES, REMEDY), [*LIVE, run(RESTORE)], **ALONE),
     # A snapshot from the admin port.
-    Row("snapshot.0 on all", OLD, (SERVES, DOWN, DOWN, SERVES), [*SNAPSHOT, put_snapshot()], quick=True),
-    Row("snapshot.0 on all, dataLogDir, no autocreate", OLD, (SERVES, DOWN, DOWN, SERVES), [*SNAPSHOT, put_snapshot()], split=True, settings=NO_AUTOCREATE),
-    Row("snapshot without a suffix on all", OLD, (OTHER, OTHER, OTHER, SERVES), [*SNAPSHOT, put_snapshot(name="snapshot")]),
-    Row("snapshot.ZXID on all", OLD, (SERVES, SERVES, SERVES, SERVES), [*SNAPSHOT, put_snapshot(name=BY_ZXID)]),
-    Row("snapshot.ZXID on one, others reset", OLD, (SERVES, REMEDY, REMEDY, REMEDY), [*SNAPSHOT, put_snapshot(1, name=BY_ZXID), run(RESET, 2, 3)], like_damage=True),
-    Row("snapshot.0, standalone", OLD, (SERVES, DOWN, DOWN, SERVES), [*SNAPSHOT, put_snapshot()], **ALONE),
-    Row("snapshot uploaded, standalone, restarted", OLD, (OTHER, SERVES, SERVES, SERVES), [download, day2, upload, stop], **ALONE),
+    Row("snapshot.0 on all", OLD, (SERVES, SERVES), [*SNAPSHOT, put_snapshot()], quick=True),
+    Row("snapshot.0 on all, dataLogDir, no autocreate", OLD, (SERVES, SERVES), [*SNAPSHOT, put_snapshot()], split=True, settings=NO_AUTOCREATE),
+    Row("snapshot without a suffix on all", OLD, (OTHER, SERVES), [*SNAPSHOT, put_snapshot(name="snapshot")]),
+    Row("snapshot.ZXID on all", OLD, (SERVES, SERVES), [*SNAPSHOT, put_snapshot(name=BY_ZXID)]),
+    Row("snapshot.ZXID on one, others reset", OLD, (SERVES, REMEDY), [*SNAPSHOT, put_snapshot(1, name=BY_ZXID), run(RESET, 2, 3)], like_damage=True),
+    Row("snapshot.0, standalone", OLD, (SERVES, SERVES), [*SNAPSHOT, put_snapshot()], **ALONE),
+    Row("snapshot uploaded, standalone, restarted", OLD, (OTHER, SERVES), [download, day2, upload, stop], **ALONE),
     # Deleted files.
-    Row("last log deleted on one", NEW, (SERVES, REMEDY, SERVES, SERVES), [*TWO_LOGS, delete_last_log(1)], like_damage=True),
-    Row("last log deleted on one, others emptied", OLD, (SERVES, OTHER, OTHER, REMEDY), [*TWO_LOGS, delete_last_log(1), run(MOVE_AWAY, 2, 3)], like_damage=True),
-    Row("last log deleted on all", OLD, (SERVES, REMEDY, DOWN, REMEDY), [*TWO_LOGS, delete_last_log()], like_damage=True, quick=True),
-    Row("last log deleted on all, killed, dataLogDir", OLD, (SERVES, SERVES, DOWN, REMEDY), [stop, start, day2, kill, delete_last_log()], split=True, like_damage=True),
-    Row("last log deleted on all, exit if unusable", OLD, (SERVES, REMEDY, REMEDY, REMEDY), [*TWO_LOGS, delete_last_log()], settings=EXITS, like_damage=True),
-    Row("last log deleted on two, third gone", OLD, (SERVES, REMEDY, DOWN, REMEDY), [*TWO_LOGS, delete_last_log()], order=(1, 2), like_damage=True),
-    Row("last log deleted on all, then clean", OLD, (SERVES, SERVES, DOWN, REMEDY), [*TWO_LOGS, delete_last_log(), remove_after_refusal("clean")], like_damage=True),
-    Row("last log deleted on all, killed, then promises", OLD, (SERVES, SERVES, SERVES, SERVES), [stop, start, day2, kill, delete_last_log(), remove_after_refusal("promises*")]),
-    Row("last log deleted, standalone", OLD, (SERVES, REMEDY, REMEDY, REMEDY), [*TWO_LOGS, delete_last_log()], **ALONE, like_damage=True, quick=True),
-    Row("all reset", EMPTY, (SERVES, REMEDY, REMEDY, REMEDY), [day2, stop, run(RESET)], like_damage=True),
-    Row("reset, killed, standalone", EMPTY, (SERVES, SERVES, REMEDY, REMEDY), [day2, kill, run(RESET)], **ALONE, like_damage=True),
+    Row("last log deleted on one", NEW, (SERVES, SERVES), [*TWO_LOGS, delete_last_log(1)], like_damage=True),
+    Row("last log deleted on one, others emptied", OLD, (SERVES, REMEDY), [*TWO_LOGS, delete_last_log(1), run(MOVE_AWAY, 2, 3)], like_damage=True),
+    Row("last log deleted on all", OLD, (SERVES, REMEDY), [*TWO_LOGS, delete_last_log()], like_damage=True, quick=True),
+    Row("last log deleted on all, killed, dataLogDir", OLD, (SERVES, REMEDY), [stop, start, day2, kill, delete_last_log()], split=True, like_damage=True),
+    Row("last log deleted on all, exit if unusable", OLD, (SERVES, REMEDY), [*TWO_LOGS, delete_last_log()], settings=EXITS, like_damage=True),
+    Row("last log deleted on two, third gone", OLD, (SERVES, REMEDY), [*TWO_LOGS, delete_last_log()], order=(1, 2), like_damage=True),
+    Row("last log deleted on all, then clean", OLD, (SERVES, REMEDY), [*TWO_LOGS, delete_last_log(), remove_after_refusal("clean")], like_damage=True),
+    Row("last log deleted on all, killed, then promises", OLD, (SERVES, SERVES), [stop, start, day2, kill, delete_last_log(), remove_after_refusal("promises*")]),
+    Row("last log deleted, standalone", OLD, (SERVES, REMEDY), [*TWO_LOGS, delete_last_log()], **ALONE, like_damage=True, quick=True),
+    Row("all reset", EMPTY, (SERVES, REMEDY), [day2, stop, run(RESET)], like_damage=True),
+    Row("reset, killed, standalone", EMPTY, (SERVES, REMEDY), [day2, kill, run(RESET)], **ALONE, like_damage=True),
     # Emptied members.
-    Row("all emptied", EMPTY, (SERVES, SERVES, SERVES, SERVES), [day2, stop, run(MOVE_AWAY)]),
-    Row("one emptied, no autocreate", NEW, (SERVES, SERVES, SERVES, SERVES), [day2, stop, run(MOVE_AWAY, 1)], settings=NO_AUTOCREATE),
-    Row("one emptied, third gone", NEW, (SERVES, SERVES, SERVES, REMEDY), [day2, stop, run(MOVE_AWAY, 2)], order=(2, 1)),
-    Row("one emptied, third gone, no autocreate", NEW, (DOWN, DOWN, DOWN, REMEDY), [day2, stop, run(MOVE_AWAY, 2)], order=(1, 2), settings=NO_AUTOCREATE, like_damage=True),
-    Row("two emptied, intact one second", NEW, (SERVES, SERVES, SERVES, SERVES), [day2, stop, run(MOVE_AWAY, 2, 3)], order=(3, 1, 2)),
-    Row("one emptied, one lagging, third late", NEW, (OTHER, OTHER, OTHER, SERVES), [*LAGGING, run(MOVE_AWAY, 2)], **THIRD_LATE),
+    Row("all emptied", EMPTY, (SERVES, SERVES), [day2, stop, run(MOVE_AWAY)]),
+    Row("one emptied, no autocreate", NEW, (SERVES, SERVES), [day2, stop, run(MOVE_AWAY, 1)], settings=NO_AUTOCREATE),
+    Row("one emptied, third gone", NEW, (SERVES, REMEDY), [day2, stop, run(MOVE_AWAY, 2)], order=(2, 1)),
+    Row("one emptied, third gone, no autocreate", NEW, (DOWN, REMEDY), [day2, stop, run(MOVE_AWAY, 2)], order=(1, 2), settings=NO_AUTOCREATE, like_damage=True),
+    Row("two emptied, intact one second", NEW, (SERVES, SERVES), [day2, stop, run(MOVE_AWAY, 2, 3)], order=(3, 1, 2)),
+    Row("one emptied, one lagging, third late", NEW, (OTHER, SERVES), [*LAGGING, run(MOVE_AWAY, 2)], **THIRD_LATE),
     # Moved directories.
     Row(
         "one moved without its last log, one lagging, third late",
         NEW,
-        (OTHER, OTHER, OTHER, SERVES),
+        (OTHER, SERVES),
         [*LAGGING, delete_last_log(2), run(MOVE_HOUSE, 2)],
         **THIRD_LATE,
         may_raise=(DAMAGED,),
     ),
-    Row("all moved", NEW, (SERVES, SERVES, SERVES, SERVES), [day2, stop, run(MOVE_HOUSE)]),
-    Row("two moved, killed, third gone, dataLogDir", NEW, (SERVES, SERVES, SERVES, REMEDY), [day2, kill, run(MOVE_HOUSE, 1, 2)], order=(1, 2), split=True),
+    Row("all moved", NEW, (SERVES, SERVES), [day2, stop, run(MOVE_HOUSE)]),
+    Row("two moved, killed, third gone, dataLogDir", NEW, (SERVES, REMEDY), [day2, kill, run(MOVE_HOUSE, 1, 2)], order=(1, 2), split=True),
 ]

@@ -10,12 +10,13 @@ import pytest
 from hosts import Hosts, manual, value_of
 from restores import LIVE, MOVE_AWAY, NEW, OLD, PAUSE_S, PUT_BACK, SNAPSHOT, TWO_LOGS, delete_last_log, put_snapshot, run
 from zkharness.clients import client
+from zkharness.places import RELEASES
 from zkharness.ports import free_port
 from zkharness.records import flip
 from zkharness.servers import OURS, wait_until
 
 pytestmark = pytest.mark.full
-RELEASE = "ad0239a"
+RELEASE = RELEASES[-1]
 # The first server makes the state, each later one opens it, and the last one ends it.
 each_way = pytest.mark.parametrize("way", [(RELEASE, OURS), (OURS, RELEASE), (RELEASE, OURS, RELEASE)], ids="-".join)
 
@@ -80,7 +81,7 @@ def test_a_healthy_pair_goes_on_without_an_alarm(hosts, way, end):
         hosts.start(1, 2)
         hosts.write(impl)
         for member in hosts.some(1, 2):
-            assert not (member.alarms() if impl == OURS else member.series("scrub_faults"))
+            assert not member.alarms()
     assert_both_serve(hosts, OLD | set(way[1:]))
 
 
@@ -137,6 +138,9 @@ def test_a_member_in_a_resync_still_requires_its_writes(hosts, way):
 def test_a_kept_history_is_still_reported(hosts, way):
     hosts.stop()
     hosts.run(MOVE_AWAY, 2, 3)
+    # Two empty members begin only if they are declared new.
+    for member in hosts.some(2, 3):
+        member.initialize()
     hosts.start(2, 3)
     hosts.write("other")
     hosts.start(1)

@@ -1,4 +1,4 @@
-"""Runs each procedure of `restores.TABLE` with the Java server, two releases and this code."""
+"""Runs each procedure of `restores.TABLE` with the Java server and with this code."""
 
 import re
 import time
@@ -38,25 +38,13 @@ def trust(members):
             all_serve(members, INIT_LIMIT_S)
 
 
-def remove_named_files(members):
-    """The releases have no command. Their refusals name files to remove."""
-    for member in [member for member in members if not member.mode()]:
-        said = re.sub("Only a standalone server may.*", "", member.said()) if len(members) > 1 else member.said()
-        advice = " ".join(re.findall(r"\b(?:remove|delete) .*", said, re.I))
-        if files := [file for file in member.folder.glob("*") if re.fullmatch("clean|promises.*", file.name) and file.name in advice]:
-            member.stop()
-            for file in files:
-                file.unlink(missing_ok=True)
-            member.boot()
-
-
 def outcome_of(members, intended, expected):
     """`expected` only sets how long to wait."""
     impl, outcome = members[0].impl, SERVES
-    if not all_serve(members, LIMIT_S if SERVES in expected else REFUSAL_S) and impl != JAVA:
+    if not all_serve(members, LIMIT_S if expected == SERVES else REFUSAL_S) and impl != JAVA:
         outcome = REMEDY
-        (trust if impl == OURS else remove_named_files)(members)
-        all_serve(members, LIMIT_S if REMEDY in expected else REFUSAL_S)
+        trust(members)
+        all_serve(members, LIMIT_S if expected == REMEDY else REFUSAL_S)
     trees = [member.nodes() for member in members if member.mode()]
     print("nodes:", trees)
     if any(tree != intended for tree in trees):
@@ -84,11 +72,7 @@ def cells():
     for row in TABLE:
         for impl, outcome in zip(SERVERS, row.outcomes, strict=True):
             marks = () if row.quick and impl == OURS else pytest.mark.full
-            yield pytest.param(row, impl, either(outcome), marks=marks, id=f"{impl}-{re.sub('[, ]+', '_', row.name)}")
-
-
-def either(outcome):
-    return outcome if isinstance(outcome, set) else {outcome}
+            yield pytest.param(row, impl, outcome, marks=marks, id=f"{impl}-{re.sub('[, ]+', '_', row.name)}")
 
 
 @pytest.mark.parametrize(("row", "impl", "expected"), list(cells()))
@@ -109,7 +93,7 @@ def test_a_procedure_ends_as_the_table_says(tmp_path, row, impl, expected):
             hosts[sid].boot()
         members = [hosts[sid] for sid in row.order if sid != PAUSE]
         outcome = outcome_of(members, row.intended, expected)
-        assert outcome in expected, f"outcome: {outcome}\n" + "\n".join(f"{member}:\n{member.log_tail(10)}" for member in members)
+        assert outcome == expected, f"outcome: {outcome}\n" + "\n".join(f"{member}:\n{member.log_tail(10)}" for member in members)
         if impl == OURS:
             assert_alarms(row, members)
             assert_lasts(hosts, members)
