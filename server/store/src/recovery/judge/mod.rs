@@ -71,12 +71,12 @@
 //! | 6    | a resync has begun, with the position of another voter    | `AwaitsResync` | damaged    | unverified |
 //! | 7    | an earlier start left the history unverified              | `Unrecorded`   | unverified | unverified |
 //! | 8    | the first copy is lost after a kill, without a reboot (*) | `Unrecorded`   | unverified | unverified |
-//! | 9    | the history ends before the zxid in `clean`               | `Short`        | (+)        | unverified |
+//! | 9    | the history ends before the zxid in `clean`               | `ShortOfClean` | (+)        | unverified |
 //! | 10   | the logs are from before a resync or `trust`              | `OldLogs`      | damaged    | damaged    |
 //! | 11   | the hard state is copied (**)                             | `Copied`       | unverified | unverified |
 //! | 12   | anything else                                             |                | intact     | intact     |
 //! |      | *Without one:*                                            |                |            |            |
-//! | 13   | the history ends before the zxid in `clean`               | `Short`        | damaged    | unverified |
+//! | 13   | the history ends before the zxid in `clean`               | `ShortOfClean` | damaged    | unverified |
 //! | 14   | both copies are lost, and `clean` is not at the end       | `Unrecorded`   | unverified | unverified |
 //! | 15   | there is a history, and no epoch file (**)                | `Copied`       | unverified | unverified |
 //! | 16   | anything else                                             |                | intact     | intact     |
@@ -195,6 +195,10 @@ pub(crate) enum DataFault {
         "the history ends at {0}, and this member has logged {1}, so a log is corrupt or missing. Put it back, or set dataLogDir to its directory"
     )]
     Short(Zxid, Zxid),
+    #[error(
+        "the history ends at {0}, and this member has logged {1} according to the file `clean`, so a log is corrupt or missing. Put it back, or set dataLogDir to its directory"
+    )]
+    ShortOfClean(Zxid, Zxid),
     #[error(
         "the history ends at {0}, and this member has cut it at {1}, so an older copy has replaced a log"
     )]
@@ -366,7 +370,7 @@ impl DirectoryEvidence {
     /// Cases 9 and 13.
     fn ends_before_clean_stop(&self, last: Zxid) -> Option<DataFault> {
         let stopped_at = self.clean?;
-        (last < stopped_at).then_some(DataFault::Short(last, stopped_at))
+        (last < stopped_at).then_some(DataFault::ShortOfClean(last, stopped_at))
     }
 
     /// Cases 2 to 8: returns the first way in which the hard state speaks against the history.
