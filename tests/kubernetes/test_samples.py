@@ -1,13 +1,11 @@
 """The operator takes over what any build has stored on a cluster, without the programs of that build."""
 
-import json
-
 import pytest
 from zkharness.chroots import READY, credentials, expect
 from zkharness.clients import client
 from zkharness.cluster_samples import namespace_of, objects_of, restore
 from zkharness.operators import Operator
-from zkharness.places import STORING_BUILDS, VERSION
+from zkharness.places import STORING_BUILDS
 from zkharness.resources import ZkEnsemble
 from zkharness.servers import wait_until
 
@@ -51,8 +49,6 @@ def test_a_sample_opens_whole_after_its_statefulsets_are_deleted(commit, namespa
     try:
         wait_until(lambda: owners_of_data(namespace) == {("ZkEnsemble",)}, 60, "the resource owns all PVCs", pause_s=0.5)
 
-        # An ensemble that is not ready keeps the server of its last rollout, whose image this cluster lacks.
-        zoo.kubectl("patch", "--type=merge", "-p", json.dumps({"spec": {"version": VERSION}}))
         old_pods = set(namespace.uids("pods").values())
         namespace.kubectl("delete", "statefulset", "--all")
         wait_until(lambda: old_pods.isdisjoint(pod["metadata"]["uid"] for pod in zoo.pods().values()), 120, "the old pods are gone", pause_s=0.5)

@@ -14,6 +14,7 @@ use zk_crd::{
 use super::{Ensemble, LastCopy, MemberMemory, PlannerMemory, Reported, RolloutMemory};
 use crate::membership::{MemberId, Membership};
 use crate::revision::Revision;
+use crate::template::release::Release;
 
 /// The hashes of the templates for which this operator cannot compute revisions. The oldest builds recorded no hash.
 const UNKNOWN_TEMPLATES: [&str; 2] = ["287d86daca", "8636129579"];
@@ -127,7 +128,7 @@ fn read_rollout(stored: &RolloutStatus) -> RolloutMemory {
         ..RolloutMemory::default()
     };
     // The members then get this operator's template, and no missing member is created from the old one.
-    if has_unknown_template(stored) {
+    if has_unusable_template(stored) {
         return progress;
     }
 
@@ -141,9 +142,14 @@ fn read_rollout(stored: &RolloutStatus) -> RolloutMemory {
     }
 }
 
-fn has_unknown_template(stored: &RolloutStatus) -> bool {
+/// True if this operator cannot compute the last completed template, or cannot manage its server. An ensemble that is not ready
+/// would otherwise keep that server for good.
+fn has_unusable_template(stored: &RolloutStatus) -> bool {
     match &stored.last_completed_release {
-        Some(release) => UNKNOWN_TEMPLATES.iter().any(|hash| release.ends_with(hash)),
+        Some(release) => {
+            let Release { image, template } = Release::recorded(release);
+            image.is_too_old() || UNKNOWN_TEMPLATES.contains(&template.as_str())
+        }
         // An ensemble in its first rollout has no release either.
         None => stored.last_completed.is_some() || stored.completed_at.is_some(),
     }

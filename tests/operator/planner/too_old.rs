@@ -78,13 +78,14 @@ fn an_old_image_reaches_one_member_and_can_be_taken_back() {
 }
 
 #[test]
-fn a_stored_status_loses_only_a_template_that_this_operator_cannot_compute() {
+fn a_stored_status_loses_only_a_template_that_this_operator_cannot_use() {
     let completed = Fake::settled(ensemble(3, 0)).pass().status;
     for (release, is_kept) in [
         (None, false),
         (Some("0.1.0-287d86daca"), false),
         (Some("0.2.0-8636129579"), false),
-        (Some("0.3.0-391768c4b9"), true),
+        (Some("latest-8636129579"), false),
+        (Some("0.3.0-391768c4b9"), false),
         (Some("0.4.0-391768c4b9"), true),
     ] {
         let mut stored = completed.clone();
