@@ -4974,6 +4974,12 @@ spec:
                         description: When the backup agent loaded this data.
                         format: date-time
                         type: string
+                      warning:
+                        description: >-
+                          What the backups could not prove about this data. Only a stored status has it,
+                          because such a restore is refused.
+                        nullable: true
+                        type: string
                       zxid:
                         description: The last transaction in the data.
                         type: string
@@ -5618,6 +5624,12 @@ spec:
                       time:
                         description: When the backup agent loaded this data.
                         format: date-time
+                        type: string
+                      warning:
+                        description: >-
+                          What the backups could not prove about this data. Only a stored status has it,
+                          because such a restore is refused.
+                        nullable: true
                         type: string
                       zxid:
                         description: The last transaction in the data.

@@ -16,5 +16,6 @@ pub(super) fn describe(time: zk_backup::Time, tree: TreeSummary) -> TreeStatus {
         digest: format!("{:#x}", tree.digest),
         nodes: i64::try_from(tree.nodes).unwrap_or(i64::MAX),
         last_write_time: tree.written.map(|written| written.to_string()),
+        warning: None,
     }
 }

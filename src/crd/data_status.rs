@@ -86,6 +86,9 @@ pub struct TreeStatus {
     /// The time of the last write in the data, in RFC 3339 with milliseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_write_time: Option<String>,
+    /// What the backups could not prove about this data. Only a stored status has it, because such a restore is refused.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
 }
 
 /// The first data of an ensemble. It appears when the members are ready for that data.
