@@ -1,10 +1,10 @@
 //! Remembers a member's recent events, so that `zk-server why` can explain an election or an expired session
 //! afterwards.
 //!
-//! - An *absence* is a time in which this member did not serve. It begins when the member starts or leaves
-//!   its role, and ends when it serves again.
+//! - An *absence* is a time in which this member did not serve. It begins when a member of an ensemble starts,
+//!   or when a server leaves its role, and ends when it serves again.
 //! - A *slow period* is a time in which the process stood still or its disk was slow. It can explain an
-//!   absence or an expiry.
+//!   expiry. A standstill and a slow fsync can also explain an absence.
 //! - The record also has the closed connections and the expired sessions.
 //!
 //! Each list keeps only its newest entries, to bound its memory. Nothing is written to disk, so a restart
@@ -313,8 +313,8 @@ impl Record {
         let expiries =
             lists.expiries.iter().filter(|expiry| wanted.is_empty() || wanted.contains(&expiry.session));
 
-        // A full list may have dropped entries, so it reaches back only to its oldest one. Otherwise it
-        // reaches to the start.
+        // A full list of connections may have dropped some, so the answer reaches back only to its oldest one.
+        // Otherwise it reaches to the start.
         let oldest = if lists.connections.len() >= SESSIONS_MAX { lists.connections.front() } else { None };
         let complete_since = oldest.and_then(|oldest| oldest.end.as_ref()).map_or(0, |end| end.ms_ago);
 

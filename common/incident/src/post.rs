@@ -33,7 +33,7 @@ pub async fn post(
     match (answer.status(), told.as_ref().and_then(|told| told["error"].as_str())) {
         (status, _) if status.is_success() => Ok(answer.into_body()),
         (StatusCode::NOT_FOUND | StatusCode::METHOD_NOT_ALLOWED, _) => {
-            bail!("it is a Java server, or of an earlier release")
+            bail!("it is a Java server")
         }
         (_, Some(why)) => bail!("{why}"),
         (status, None) => bail!("it answered {status}"),

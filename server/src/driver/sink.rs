@@ -36,7 +36,8 @@ use crate::ports::quorum_port::QuorumPort;
 use crate::record::Record;
 use crate::synchronization::Synchronization;
 
-/// Bytes that may wait for the leader. The limits of this member's clients and observers keep them far below.
+/// Bytes that may wait for the leader. The limits of this member's clients and observers keep the queue
+/// far below that.
 const FORWARDED_MAX: usize = 512 << 20;
 
 /// Client connections by their number.
@@ -247,8 +248,8 @@ impl DriverSink {
             return;
         }
 
-        // Writes wait only for a follower, and never for an observer, which gets INFORM. Ends of sessions
-        // wait for no member, so the queue can grow further during the wait.
+        // Writes wait for a follower that is behind. An observer gets them as INFORM, and loses its link at the
+        // first one instead. Ends of sessions wait for no member, so the queue can grow further during the wait.
         let writes_may_wait = to_learner && kind != PacketType::Inform;
         if !writes_may_wait || behind > 3 * most {
             self.drop_laggard(id);

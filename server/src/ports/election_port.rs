@@ -7,7 +7,7 @@
 //!   have been lost with the old connection.
 //! - **A member is dialled by its name, and perhaps at a fallback address**, because DNS learns of a new pod
 //!   late. The fallback is the address from which that member has just called, or one that an admin action
-//!   names. While a connection is open, the quorum port uses its other end in the same way: see
+//!   names. While a connection is open, its remote address is the fallback of the quorum port: see
 //!   [`Members::election_ip`].
 //! - **No vote of another ensemble reaches the core.** The configuration in a vote carries the ids of the
 //!   sender's ensemble. If both members have ids and share none, the connection ends.
@@ -47,7 +47,7 @@ use crate::tls::is_abandoned;
 const MAX_PEERS: usize = 512;
 /// How long a connection may take to send its initial message.
 const INITIAL_MESSAGE_LIMIT: Duration = Duration::from_secs(10);
-/// After this time a vote starts another dial beside the open one, and a connection whose data is not
+/// After this time a vote starts another dial beside one that is under way, and a connection whose data is not
 /// acknowledged ends. TCP retries at growing intervals, so it would notice the end of an outage late.
 const RETRY_AFTER: Duration = Duration::from_millis(900);
 /// The id that an observer without one sends (upstream `QuorumPeer.OBSERVER_ID`).
@@ -88,10 +88,10 @@ struct PeerState {
     last_sent: Option<Bytes>,
     /// Number of the connection in use.
     connected: Option<u64>,
-    /// When the last dial began, until a dial ends. Votes begin at most one dial in each [`RETRY_AFTER`].
+    /// When the last dial began, until a dial ends. Meanwhile, votes begin one in each [`RETRY_AFTER`].
     dialling_since: Option<Instant>,
-    /// Why the last dial failed. The log has each cause once, because an observer dials several times a
-    /// second.
+    /// Why the last dial failed. The log has only a change of the cause, because an observer dials several
+    /// times a second.
     last_failure: Option<String>,
 }
 

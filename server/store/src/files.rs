@@ -256,8 +256,10 @@ impl<F: DiskFile> Window<F> {
                 Err(_) if self.is_lenient => Ok(self.read_sectors(offset)),
                 read => read,
             };
-            self.buf.truncate(read.map_err(StoreError::io(&self.path, "read"))?);
+            // After an error, the buffer has bytes of two places.
+            self.buf.truncate(*read.as_ref().unwrap_or(&0));
             self.start = offset;
+            read.map_err(StoreError::io(&self.path, "read"))?;
         }
 
         let from = self.buf.len().min((offset - self.start) as usize);

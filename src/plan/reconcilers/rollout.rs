@@ -14,8 +14,8 @@
 //!    restarts without it ([`RolloutPlanner::restart_in_outage`]).
 //!
 //! Step 2 also applies when it can only wait, for example for a member that is stopping or has yet to start with the target.
-//! Step 3 is then not reached. While an outdated member is dead, step 3 gets its turn only if the target is unproven, there are
-//! orphans that are not `Lost`, and none of them is dead (see below for both terms).
+//! Step 3 is then not reached. While an outdated member is dead, step 3 gets its turn only if the target is not
+//! [proven](EnsembleView::proven), there are [orphans](EnsembleView::is_orphan) that are not `Lost`, and none of them is dead.
 //!
 //! With `spec.rollout.supervised`, step 3 stops before the leader, in the phase `AwaitingApproval`. It goes on when a user sets
 //! the annotation `zkensemble.dev/approve-rollout` to the target revision.
@@ -47,7 +47,7 @@
 //! Steps 2 and 3 give a member the target with [`Step::Restart`]. Step 1 does not undo that, because a restarted member never
 //! counts as missing: it is `Terminating` until its next pod exists, and the StatefulSet holds the target for that long
 //! (`held_template.rs`).
-//! An [orphan](EnsembleView::is_orphan) is down anyway, so it tries the next template before any member that works.
+//! An [orphan](EnsembleView::is_orphan) serves no client anyway, so it tries the next template before any member that works.
 //!
 //! # Terms
 //!
@@ -337,8 +337,8 @@ impl<'a> RolloutPlanner<'a> {
         // A revision is usable if its TLS settings let a member connect to the others.
         let revision = self.view.fallback()?;
 
-        // A refusal counts only if it was for a member of the configuration. A new member that scaling adds can wait, and a quota
-        // that refuses it may have room for a missing one.
+        // Only the refusal of a member of the configuration rules this revision out as the fallback. A new member that scaling adds
+        // can wait, and a quota that refuses it may have room for a missing one.
         let refusal = self.observed.refusals.get(revision);
         let is_refused = refusal.is_some_and(|refusal| self.view.member(refusal.member).is_some());
         if is_refused || *revision == self.view.target {

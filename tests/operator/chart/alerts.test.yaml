@@ -869,7 +869,7 @@ tests:
       - alertname: HistoryKept
         eval_time: 11m
 
-  - name: DigestMismatch of an earlier release
+  - name: DigestMismatch under a Java leader
     interval: 1m
     input_series:
       - series: 'zk_ensemble_member_digest_mismatches{namespace="prod", ensemble="zoo", member="2", pod="zoo-1"}'

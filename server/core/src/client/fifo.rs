@@ -3,11 +3,14 @@
 //!
 //! A client's requests take effect in the order sent, even when it does not wait for answers. A read
 //! therefore waits for the writes before it, and a write waits for the reads before it: had it been sent on,
-//! a read ahead of it might see what it wrote. Writes behind writes go out at once, so a pipeline of writes
-//! is one batch for the quorum.
+//! a read ahead of it might see what it wrote. A write does not wait for earlier writes, so a pipeline of
+//! writes is one batch for the quorum. Only the [`WriteGate`] can hold it back.
 //!
-//! Plain reads between two writes do not stop the pipeline. They go to the core with the second write, and
-//! the core answers them right before it applies that write.
+//! A write is *sent* when the connection has handed it to the [`Peer`](crate::Peer), which orders it. Each
+//! other request is *local*: the connection answers it from the tree.
+//!
+//! A [`PlainRead`] between two writes does not stop the pipeline. The second write *carries* it to the peer,
+//! which answers it right before it applies that write.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -21,7 +24,7 @@ use crate::input::{ClientRequest, EarlierRead};
 use crate::time::Instant;
 use crate::tree::PlainRead;
 
-/// Bytes of the answers to reads that may be at the core. A read counts [`CARRIED_LEAST`] more than its data,
+/// Bytes of the answers to reads that may be at the peer. A read counts [`CARRIED_LEAST`] more than its data,
 /// because its node may grow meanwhile.
 const CARRIED_MAX: usize = 32 << 10;
 const CARRIED_LEAST: usize = 512;
@@ -63,11 +66,11 @@ pub(super) enum FifoStep {
 pub(super) struct ReceivedRequest {
     pub at: Instant,
     pub bytes: usize,
-    /// Those that count as a large request's.
+    /// The part of `bytes` that counts against the member's limit for large requests.
     pub large: usize,
 }
 
-/// Whether a write that the connection holds back may go to the core.
+/// Whether the member's limit of writes in flight lets a held write go to the peer.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum WriteGate {
     Send,
@@ -79,22 +82,22 @@ pub(super) enum WriteGate {
 
 #[derive(Debug)]
 enum FifoItem {
-    /// A write, `sync` or `closeSession` at the core.
+    /// A write, `sync` or `closeSession` at the peer.
     Sent {
         xid: i32,
         op: i32,
         /// What the reads that it carries count.
         carried_bytes: usize,
     },
-    /// A read that a later write has carried to the core.
+    /// A read that a later write has carried to the peer.
     Carried(EarlierRead),
-    /// A write that waits for the reads before it, or for a place at the core.
+    /// A write that waits for the reads before it, or for the [`WriteGate`].
     Held(ClientRequest),
     Local(FifoStep),
 }
 
-/// Bound: `outstanding_max` and `outstanding_bytes_max` of [`super::ClientConfig`], kept by the caller, and
-/// one request.
+/// Bound: `outstanding_max` and `outstanding_bytes_max` of [`super::ClientConfig`], which the caller checks
+/// before it takes a request. So the last request may exceed them.
 #[derive(Debug, Default)]
 pub(super) struct Fifo {
     items: VecDeque<(ReceivedRequest, FifoItem)>,
@@ -109,7 +112,7 @@ pub(super) struct Fifo {
     held: usize,
     /// The number of items up to the last [`FifoItem::Sent`]. None of them is held, or a read that waits.
     sent_prefix: usize,
-    /// The next write could not go to the core. The reads before it are not offered again for carrying, and
+    /// The next write could not go to the peer. The reads before it are not offered again for carrying, and
     /// so are answered here.
     waits_for_answers: bool,
     /// The sum over all [`FifoItem::Sent`].
@@ -121,13 +124,13 @@ impl Fifo {
         self.items.len()
     }
 
-    /// Bytes of all requests here, those at the core among them.
+    /// Bytes of all requests here, those at the peer among them.
     pub(super) const fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// The same without the read that is next. If that alone could fill the queue, no ping would be read
-    /// while it waits.
+    /// The same without the read that is next. One huge read that waits must not fill the queue, or the
+    /// connection would read no ping meanwhile.
     pub(super) fn bytes_behind_first(&self) -> usize {
         match self.items.front() {
             Some((received, FifoItem::Local(FifoStep::Read(_)))) => self.bytes - received.bytes,
@@ -140,7 +143,7 @@ impl Fifo {
         self.large
     }
 
-    /// Requests at the core.
+    /// The number of sent requests, without the reads that they carry.
     pub(super) const fn sent(&self) -> usize {
         self.sent
     }
@@ -198,7 +201,8 @@ impl Fifo {
         self.push(received, FifoItem::Local(step));
     }
 
-    /// Takes a write in; returns it if it may go to the core `at_once`.
+    /// Takes a write in. With `at_once`, it counts as sent, and the caller gets it back to send it. That is
+    /// not allowed while [`Self::holds_writes_back`] is true.
     pub(super) fn push_write(
         &mut self,
         received: ReceivedRequest,
@@ -214,7 +218,8 @@ impl Fifo {
         Some(request)
     }
 
-    /// True if the next answer is not that of a write.
+    /// True if the next answer is local or that of a carried read. No quorum has confirmed such an answer, so
+    /// it needs the member's lease.
     pub(super) fn next_needs_lease(&self) -> bool {
         matches!(self.items.front(), Some((_, FifoItem::Local(_) | FifoItem::Carried(_))))
     }
@@ -248,7 +253,7 @@ impl Fifo {
         }
     }
 
-    /// The core has answered the request with `xid`: when it came, its operation, and its record if it is a
+    /// The peer has answered the request with `xid`: when it came, its operation, and its record if it is a
     /// read. `None` if that request is not the next one.
     pub(super) fn pop_sent(&mut self, answered: i32) -> Option<(Instant, i32, Option<Bytes>)> {
         let is_answered = |item: &FifoItem| match item {
@@ -262,9 +267,9 @@ impl Fifo {
         }
     }
 
-    /// Calls `send` for every held write that `gate` lets pass, by when it came and its operation. Each read
-    /// before it must be answered, or `carry` must give its bytes of data. True if a write was refused, which
-    /// makes it a read that fails.
+    /// Calls `send` for the held writes, in their order, until one has to wait. `gate` gets the arrival time
+    /// and the operation of each. A read before the write must be answered, or `carry` must accept it, by
+    /// returning the bytes of its data. True if a write was refused, which makes it a read that fails.
     pub(super) fn release(
         &mut self,
         mut carry: impl FnMut(PlainRead<'_>) -> Option<usize>,

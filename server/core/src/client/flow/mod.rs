@@ -300,7 +300,7 @@ impl FlowControl {
         most: usize,
     ) -> Vec<Bytes> {
         let sessions = || self.limiter.as_ref().map(|limiter| limiter.tenant.counts().sessions);
-        if most == 0 || input.len() >= LookAhead::most(sessions()) {
+        if most == 0 || input.len() >= LookAhead::input_max(sessions()) {
             self.ahead = None;
             return Vec::new();
         }

@@ -9,9 +9,9 @@ use crate::time::Instant;
 /// `connection_throttle_*`.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub struct ConnectionRules {
-    /// `_tokens`, at least 1: how many at once.
+    /// `_tokens`, at least 1: the capacity of the bucket.
     pub tokens: u64,
-    /// `_fill_time`, milliseconds, at least 1, and `_fill_count`: so many more every so often.
+    /// `_fill_time`, milliseconds, at least 1, and `_fill_count`: the tokens that each such time adds.
     pub fill_ms: u64,
     pub fill_count: u64,
     /// `_freeze_time`, milliseconds between changes of the chance; `None`: no client is refused by chance.
@@ -29,6 +29,7 @@ pub struct ConnectionRules {
 pub struct SessionWeights {
     pub global: u64,
     pub local: u64,
+    /// A resumed session.
     pub renew: u64,
 }
 
@@ -50,7 +51,7 @@ struct ThrottleState {
 }
 
 impl ConnectionThrottle {
-    /// A full bucket; `seed` starts the chances.
+    /// A full bucket; `seed` is that of the random draws.
     pub const fn new(rules: ConnectionRules, seed: u64, now: Instant) -> Self {
         let state = ThrottleState {
             tokens: rules.tokens,
@@ -66,7 +67,7 @@ impl ConnectionThrottle {
         self.rules.weights
     }
 
-    /// Takes `tokens` out; false if the client has to come again. Also how many are missing now.
+    /// Takes `tokens` out; false if the client has to come again. Also returns what the bucket lacks to be full.
     pub(in crate::client) fn take(&self, tokens: u64, now: Instant) -> (bool, u64) {
         let (rules, mut state) = (&self.rules, self.state.lock());
         let since_ms = now.ms_since(state.filled);
