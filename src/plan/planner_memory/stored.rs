@@ -10,11 +10,11 @@ use zk_crd::{
     ConditionExt as _, ConditionType, ConfigurationStatus, LastCommit, MemberStatus, Phase, Reason,
     RolloutStatus, Word, ZkEnsemble, ZkEnsembleStatus,
 };
+use zk_member_api::is_too_old;
 
 use super::{Ensemble, LastCopy, MemberMemory, PlannerMemory, Reported, RolloutMemory};
 use crate::membership::{MemberId, Membership};
 use crate::revision::Revision;
-use crate::template::release::Release;
 
 /// The hashes of the templates for which this operator cannot compute revisions. The oldest builds recorded no hash.
 const UNKNOWN_TEMPLATES: [&str; 2] = ["287d86daca", "8636129579"];
@@ -147,8 +147,9 @@ fn read_rollout(stored: &RolloutStatus) -> RolloutMemory {
 fn has_unusable_template(stored: &RolloutStatus) -> bool {
     match &stored.last_completed_release {
         Some(release) => {
-            let Release { image, template } = Release::recorded(release);
-            image.is_too_old() || UNKNOWN_TEMPLATES.contains(&template.as_str())
+            // The text is `[REPOSITORY:]TAG-HASH`.
+            let from_tag = release.rsplit(':').next().unwrap_or_default();
+            is_too_old(from_tag) || UNKNOWN_TEMPLATES.iter().any(|hash| release.ends_with(hash))
         }
         // An ensemble in its first rollout has no release either.
         None => stored.last_completed.is_some() || stored.completed_at.is_some(),

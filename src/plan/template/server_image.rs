@@ -45,10 +45,6 @@ impl ServerImage {
     pub(super) fn record(&self) -> String {
         if self.repository == REPOSITORY { self.tag.clone() } else { self.to_string() }
     }
-
-    pub(crate) fn is_too_old(&self) -> bool {
-        zk_member_api::is_too_old(&self.tag)
-    }
 }
 
 impl std::fmt::Display for ServerImage {

@@ -86,6 +86,7 @@ fn a_stored_status_loses_only_a_template_that_this_operator_cannot_use() {
         (Some("0.2.0-8636129579"), false),
         (Some("latest-8636129579"), false),
         (Some("0.3.0-391768c4b9"), false),
+        (Some("host:5000/zk-server:0.3.0-391768c4b9"), false),
         (Some("0.4.0-391768c4b9"), true),
     ] {
         let mut stored = completed.clone();
