@@ -5,7 +5,7 @@
 use std::sync::LazyLock;
 
 use boon::{Compiler, Draft, ErrorKind, InstanceToken, SchemaIndex, Schemas, ValidationError};
-use kube::core::cel::{CompiledSchema, Validator, compile_schema};
+use kube::core::cel::{self, CompiledSchema, Validator, compile_schema};
 use serde_json::{Number, Value, json};
 use zk_crd::strict::Violation;
 use zk_crd::{ZkEnsemble, generate};
@@ -15,6 +15,7 @@ struct Rules {
     /// The ranges, lengths and patterns of `spec`.
     limits: (Schemas, SchemaIndex),
     cel: CompiledSchema,
+    schema: Value,
 }
 
 static RULES: LazyLock<Rules> = LazyLock::new(|| {
@@ -28,7 +29,7 @@ static RULES: LazyLock<Rules> = LazyLock::new(|| {
     let mut schemas = Schemas::new();
     let spec = compiler.compile(NAME, &mut schemas).expect("the schema is generated");
 
-    Rules { limits: (schemas, spec), cel: compile_schema(&schema) }
+    Rules { limits: (schemas, spec), cel: compile_schema(&schema), schema }
 });
 
 /// Why the API server would refuse to create `new`, or to replace `old` by it. Empty if it would not.
@@ -44,13 +45,21 @@ pub fn validate(new: &ZkEnsemble, old: Option<&ZkEnsemble>) -> Vec<Violation> {
     resource.metadata.name = Some(new.name().to_owned());
     let resource = json!(resource);
 
-    // The CEL rules rely on the limits: `quantity(self)` fails on a size that lacks the pattern.
     let (schemas, spec) = &RULES.limits;
-    if let Err(error) = schemas.validate(&resource["spec"], *spec) {
-        return broken_limits(&error);
-    }
+    let limits = schemas.validate(&resource["spec"], *spec).err();
+    let mut violations = limits.as_ref().map(broken_limits).unwrap_or_default();
+    let (mut broken, failed) = broken_rules(&resource, old.map(|old| json!(old)).as_ref());
 
-    broken_rules(&resource, old.map(|old| json!(old)).as_ref())
+    // A rule can fail on a value that another check refuses, as `quantity(self)` does on `10GB`. Its message then helps only
+    // in place of that of a limit.
+    let has_other_cause = !violations.is_empty() || !broken.is_empty();
+    let is_outside_limit = |rule: &Violation| violations.iter().any(|limit| limit.field == rule.field);
+    broken.extend(failed.into_iter().filter(|rule| !has_other_cause || is_outside_limit(rule)));
+
+    // The message of a rule says more than a pattern does.
+    violations.retain(|limit| broken.iter().all(|rule| rule.field != limit.field));
+    violations.extend(broken);
+    violations
 }
 
 /// The leaves of a tree of errors. Each names one value.
@@ -75,13 +84,33 @@ fn broken_limits(error: &ValidationError<'_, '_>) -> Vec<Violation> {
     vec![Violation { field, message }]
 }
 
-fn broken_rules(new: &Value, old: Option<&Value>) -> Vec<Violation> {
-    let Err(errors) = Validator::new().validate_compiled(&RULES.cel, new, old) else { return Vec::new() };
-
-    let violation = |error: kube::core::cel::ValidationError| {
+/// The CEL rules that are false, and those whose evaluation has failed.
+fn broken_rules(new: &Value, old: Option<&Value>) -> (Vec<Violation>, Vec<Violation>) {
+    let (mut broken, mut failed) = (Vec::new(), Vec::new());
+    let errors = Validator::new().validate_compiled(&RULES.cel, new, old).err();
+    for error in errors.into_iter().flat_map(|errors| errors.into_vec()) {
         // Only the rule for the name belongs to no field.
-        let field = if error.field_path.is_empty() { "metadata.name".to_owned() } else { error.field_path };
-        Violation { field, message: error.message }
-    };
-    errors.into_vec().into_iter().map(violation).collect()
+        let field = match error.field_path.trim_start_matches('.') {
+            "" => "metadata.name",
+            path => path,
+        };
+        let field = field.to_owned();
+        if error.kind == cel::ErrorKind::ValidationFailure {
+            broken.push(Violation { field, message: error.message });
+        } else {
+            let message = message_of(&error.rule, &RULES.schema).map_or(error.message, str::to_owned);
+            failed.push(Violation { field, message });
+        }
+    }
+    (broken, failed)
+}
+
+/// The message of the CEL rule with the text `rule`, wherever it stands in `schema`.
+fn message_of<'a>(rule: &str, schema: &'a Value) -> Option<&'a str> {
+    match schema {
+        Value::Object(_) if schema["rule"] == rule => schema["message"].as_str(),
+        Value::Object(fields) => fields.values().find_map(|field| message_of(rule, field)),
+        Value::Array(items) => items.iter().find_map(|item| message_of(rule, item)),
+        _ => None,
+    }
 }

@@ -38,6 +38,21 @@ fn check_changes(cases: &[(ZkEnsemble, ZkEnsemble, bool)]) {
     }
 }
 
+/// Fault: local mode printed only a pattern, or an error of the evaluator, and stopped at the first of two mistakes.
+#[test]
+fn each_mistake_gets_one_message_in_words() {
+    let spec = json!({ "replicas": 2, "storage": { "size": "10GB" }, "config": { "tickTime": "2s" } });
+    let found = validate(&with(spec), None);
+
+    let mut fields: Vec<&str> = found.iter().map(|violation| violation.field.as_str()).collect();
+    fields.sort_unstable();
+    assert_eq!(fields, ["spec.config", "spec.replicas", "spec.storage.size"], "{found:?}");
+    assert!(
+        found.iter().all(|it| !it.message.contains("pattern") && !it.message.contains("evaluation")),
+        "{found:?}"
+    );
+}
+
 #[test]
 fn inherited_metadata_needs_valid_keys_that_are_not_the_operators() {
     let (name, prefix) = ("n".repeat(63), "p".repeat(253));
