@@ -41,8 +41,11 @@ impl TooOld {
         // rollout can take it back.
         let holds_ensemble = wanted.is_some() || !has_newer_quorum;
         let remedy = if holds_ensemble {
+            let is_pinned = spec.version.is_some() || spec.image.is_some();
+            let unpin = if is_pinned { "raise or remove spec.version and spec.image, " } else { "" };
             format!(
-                "upgrade to {OLDEST_SERVER} first: install operator {OLDEST_SERVER}, and let its rollout finish"
+                "upgrade to {OLDEST_SERVER} first: {unpin}install operator {OLDEST_SERVER}, and let its rollout finish. The members \
+                 keep running, but this operator cannot see whether they serve"
             )
         } else {
             format!("it needs an image of {OLDEST_SERVER} or later")

@@ -29,7 +29,7 @@ fn an_ensemble_of_old_servers_gets_no_step_and_has_one_problem() {
         problems(status),
         [
             "ServerTooOld: zoo-1, zoo-2 and zoo-3 run zk-server 0.3.0, which is too old for this operator: upgrade to 0.4.0 first: \
-          install operator 0.4.0, and let its rollout finish"
+          install operator 0.4.0, and let its rollout finish. The members keep running, but this operator cannot see whether they serve"
         ]
     );
     assert!(status.has_reason(ConditionType::Ready, Reason::ServerTooOld));
