@@ -13,7 +13,7 @@ use encoding_rs::UTF_8;
 const FILE_MAX: u64 = 16 << 20;
 
 /// What to say of a value or a line that [`is_garbled`].
-pub const GARBLED: &str = "has a byte that is no text in UTF-8: save the file as UTF-8";
+pub const GARBLED: &str = "has a byte that is no text in UTF-8, or Ctrl-Z: save the file as UTF-8";
 
 /// Reads a file as [`decode`] does.
 ///

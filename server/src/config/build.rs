@@ -515,6 +515,19 @@ fn rand_seed(my_id: ServerId) -> u64 {
     u64::from(time.subsec_nanos()) ^ (my_id.0.unsigned_abs() << 40) ^ u64::from(std::process::id())
 }
 
+/// The server reads the file at each request, so it may be missing now. But nobody should learn in an incident that it is no text.
+fn read_token_file(settings: &mut Settings) -> Option<PathBuf> {
+    let file = PathBuf::from(settings.text("admin.actsTokenFile")?);
+    if let Err(error) = zk_text::file::read_secret(&file)
+        && error.kind() == std::io::ErrorKind::Other
+    {
+        let text =
+            format!("admin.actsTokenFile: no request is accepted, because in {} {error}", file.display());
+        settings.warn(settings.place("admin.actsTokenFile"), text);
+    }
+    Some(file)
+}
+
 fn read_admin(settings: &mut Settings) -> AdminConfig {
     let port = settings.number("admin.serverPort");
     AdminConfig {
@@ -528,7 +541,7 @@ fn read_admin(settings: &mut Settings) -> AdminConfig {
             port: u16::try_from(port).unwrap_or(8080),
         },
         command_url: settings.text_or_default("admin.commandURL"),
-        acts_token_file: settings.text("admin.actsTokenFile").map(PathBuf::from),
+        acts_token_file: read_token_file(settings),
         idle_timeout: Duration::from_millis(settings.number("admin.idleTimeout").unsigned_abs()),
         snapshot_enabled: settings.flag_if_set("admin.snapshot.enabled"),
         restore_enabled: settings.flag_if_set("admin.restore.enabled"),

@@ -157,7 +157,13 @@ pub(super) fn read_session_passwords(settings: &mut Settings) -> SessionPassword
     let Some(file) = settings.text("sessionSecretFile").map(PathBuf::from) else {
         return SessionPasswords::default();
     };
-    let read = zk_text::file::read_secret(&file).map_err(|error| format!("cannot be read: {error}"));
+    let read = zk_text::file::read_secret(&file).map_err(|error| match error.kind() {
+        std::io::ErrorKind::Other => format!(
+            "cannot be read: {error}. But do not convert a secret of random bytes, because that ends all sessions: rotate it with \
+             the version that has used it"
+        ),
+        _ => format!("cannot be read: {error}"),
+    });
     read.and_then(|text| parse_session_secrets(&text)).unwrap_or_else(|why| {
         let text = format!("sessionSecretFile: {} {why}", file.display());
         settings.error(settings.place("sessionSecretFile"), text);

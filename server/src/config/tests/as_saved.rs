@@ -80,7 +80,20 @@ fn a_session_secret_is_that_of_the_release_or_is_refused() {
     ] {
         let errors = read(content).expect_err("another secret");
         assert!(errors[0].contains(&format!("secret cannot be read: line {line} has a ")), "{errors:?}");
+        assert!(errors[0].contains("rotate it"), "{errors:?}");
     }
+}
+
+/// Fault: the server said nothing, and refused the right token in an incident.
+#[test]
+fn a_token_that_is_no_text_is_named_at_the_start() {
+    let files = Files::new();
+    let line = format!("admin.actsTokenFile={}/token", files.dir.path().display());
+    let is_named = |token: &[u8]| {
+        let loaded = load_bytes(&files, line.as_bytes(), ("token", token)).expect("it starts");
+        files.texts(loaded.warnings).iter().any(|text| text.contains("token line 1 has a byte"))
+    };
+    assert_eq!([is_named(b"f\xfcr"), is_named("für".as_bytes())], [true, false]);
 }
 
 #[test]
