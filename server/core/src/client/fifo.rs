@@ -4,13 +4,13 @@
 //! A client's requests take effect in the order sent, even when it does not wait for answers. A read
 //! therefore waits for the writes before it, and a write waits for the reads before it: had it been sent on,
 //! a read ahead of it might see what it wrote. A write does not wait for earlier writes, so a pipeline of
-//! writes is one batch for the quorum. Only the [`WriteGate`] can hold it back.
+//! writes is one batch for the quorum. The [`WriteGate`] can still hold such a write back.
 //!
-//! A write is *sent* when the connection has handed it to the [`Peer`](crate::Peer), which orders it. Each
-//! other request is *local*: the connection answers it from the tree.
+//! A write is *sent* when the connection has handed it to this member's [`Peer`](crate::Peer). `sync` and
+//! `closeSession` count as writes here. Each other request is *local*: the connection answers it itself.
 //!
-//! A [`PlainRead`] between two writes does not stop the pipeline. The second write *carries* it to the peer,
-//! which answers it right before it applies that write.
+//! A [`PlainRead`], which is a `getData` or `exists` without a watch, does not stop the pipeline between two
+//! writes. The second write *carries* it to the peer, which answers it right before it applies that write.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
