@@ -515,7 +515,8 @@ fn rand_seed(my_id: ServerId) -> u64 {
     u64::from(time.subsec_nanos()) ^ (my_id.0.unsigned_abs() << 40) ^ u64::from(std::process::id())
 }
 
-/// The server reads the file at each request, so it may be missing now. But nobody should learn in an incident that it is no text.
+/// Warns if the token file cannot be decoded, because the server then refuses each admin action over HTTP. A
+/// missing file gets no warning: the server reads the file at each request, so it may appear later.
 fn read_token_file(settings: &mut Settings) -> Option<PathBuf> {
     let file = PathBuf::from(settings.text("admin.actsTokenFile")?);
     if let Err(error) = zk_text::file::read_secret(&file)

@@ -83,7 +83,7 @@ fn kept(ensemble: &Ensemble, stage: TransitionStage) -> Option<Revision> {
 }
 
 /// The operator's release for `revision`, which all members run. If this operator would render another revision, the members have
-/// kept an earlier operator's template, and the remembered release still applies.
+/// kept the template from before its upgrade, and the remembered release still applies.
 pub(crate) fn release_of(ensemble: &Ensemble, observed: &Observed, revision: &Revision) -> Option<Release> {
     let own = *revision == Revision::by(&observed.release, ensemble, TransitionStage::of(revision));
     if own { Some(observed.release.clone()) } else { completed_release(ensemble) }

@@ -31,7 +31,7 @@ use crate::template::reloaded::Reloaded;
 use crate::template::transition::TransitionStage;
 use crate::template::zoo_cfg::reloaded;
 
-/// The member's report, if it reloads each key that the operator expects. The server of an earlier release may not.
+/// The member's report, if it reloads each key that the operator expects. During an upgrade, the previous server may lack a key.
 fn report<'a>(member: &MemberView<'a>) -> Option<&'a ReloadStatus> {
     let report = &member.server_status()?.reload;
     ConfigKey::reloaded().all(|key| report.settings.contains_key(key)).then_some(report)

@@ -51,7 +51,7 @@ pub(super) fn template(desired_state: &DesiredState<'_>) -> Manifest {
 
 /// Puts `settings`, which members reload, into `manifest`. Does nothing unless that is the ConfigMap of a revision.
 ///
-/// `kept` is the existing ConfigMap, if an earlier operator made it. This operator may render other
+/// `kept` is the existing ConfigMap, if the operator made it before its upgrade. This operator may render other
 /// lines, so those of `kept` take the place of the rendered ones.
 pub fn put_settings(manifest: &mut Manifest, settings: &Reloaded, kept: Option<&ConfigMap>) {
     let Some(rendered) = manifest.body["data"][SETTINGS].as_str() else { return };
