@@ -76,7 +76,7 @@ pub use crate::observation::history::{Disk, History, NO_LEADER_GRACE_SECONDS};
 pub use crate::observation::loss::{Loss, out_of_service_command};
 pub use crate::observation::memory_limit::{MemoryRemedy, TooSmall};
 pub use crate::observation::observed::{
-    AdmissionRefusal, MemberServices, Node, NodeCapacity, Observed, ObservedMember, OldEnsemble,
+    AdmissionRefusal, FreeVolume, MemberServices, Node, NodeCapacity, Observed, ObservedMember, OldEnsemble,
     OldPodEnding, Process, UpgradeDelay, Volume, VolumeLimits,
 };
 pub use crate::observation::server_status::ServerStatus;

@@ -140,3 +140,25 @@ def test_a_quorum_begins_while_one_voter_has_never_had_a_volume(operator, namesp
     wait_healed(zoo)
     assert_nothing_lost(zoo.address(), [writer.history for writer in writers])
     assert not restores or all(zoo.served_by(pod, "/kept") == b"here" for pod in zoo.pods())
+
+
+@WATCHES_NODES
+def test_a_new_ensemble_waits_for_a_voter_whose_pvc_may_get_a_free_volume(operator, namespace):
+    """Fault: it began empty after 30 s, although the volume on the cordoned node had the only copy of the data."""
+    old = ZkEnsemble(namespace, replicas=1).apply().wait_rolled_out()
+    with client(old.address()) as zk:
+        zk.create("/kept", b"here")
+    node, volume = node_of(old, "zoo-0"), namespace.list("pvc")["data-zoo-0"]["spec"]["volumeName"]
+    namespace.kubectl("patch", "pv", volume, "-p", '{"spec":{"persistentVolumeReclaimPolicy":"Retain"}}')
+    old.delete()
+    namespace.kubectl("delete", "pvc", "--all")
+
+    namespace.kubectl("cordon", node)
+    try:
+        namespace.kubectl("patch", "pv", volume, "-p", '{"spec":{"claimRef":null}}')
+        ZkEnsemble(namespace, podTemplate=ONE_FOR_EACH_NODE).apply()
+        wait_until(lambda: f"PersistentVolume {volume}" in namespace.zk("status", "zoo"), 90, "the status names the volume", pause_s=1)
+    finally:
+        namespace.kubectl("uncordon", node)
+        namespace.kubectl("patch", "pv", volume, "-p", '{"spec":{"persistentVolumeReclaimPolicy":"Delete"}}')
+    wait_until(lambda: "only the volumes of" in namespace.zk("status", "zoo"), 90, "the old data is found", pause_s=1)

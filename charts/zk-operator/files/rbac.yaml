@@ -47,8 +47,8 @@ rules:
   - apiGroups: [""]
     resources: [nodes]
     verbs: [get, list, watch]
-  # Which nodes can use the volume of a pod that finds no node, and whether a class without a StorageClass has volumes.
-  # A Role leaves this out too.
+  # Which nodes can use the volume of a pod that finds no node, which volumes an unbound PVC may get, and whether a class without
+  # a StorageClass has volumes. A Role leaves this out too.
   - apiGroups: [""]
     resources: [persistentvolumes]
     verbs: [get, list]

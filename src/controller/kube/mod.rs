@@ -25,6 +25,7 @@ mod events;
 mod evict;
 #[cfg(test)]
 mod fake;
+mod free_volumes;
 mod invalid;
 pub mod lease;
 mod lost_pods;

@@ -74,6 +74,16 @@ pub struct VolumeLimits {
     pub tied: BTreeSet<MemberId>,
     /// The storage classes of the spec that the platform is known to lack.
     pub missing_classes: BTreeSet<String>,
+    /// The members of an ensemble that has not begun whose PVCs are unbound, and may bind to a volume that exists already.
+    pub free_volumes: BTreeMap<MemberId, FreeVolume>,
+}
+
+/// A PersistentVolume that Kubernetes may give to an unbound PVC. It may have the data of an earlier ensemble.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum FreeVolume {
+    Named(String),
+    /// The operator cannot list PersistentVolumes.
+    Unknown,
 }
 
 /// What decides whether clients can use the members' own Services.

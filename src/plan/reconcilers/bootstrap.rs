@@ -20,7 +20,7 @@ use super::recovery::{advice_on_observer, observer_with_only_copy};
 use super::requests::survivor;
 use crate::layout::Layout;
 use crate::membership::{MemberId, Membership};
-use crate::observation::observed::{Observed, Volume};
+use crate::observation::observed::{FreeVolume, Observed, Volume};
 use crate::observation::view::{EnsembleView, MemberHealth, MemberView};
 use crate::planner_memory::Ensemble;
 use crate::step::Step;
@@ -31,7 +31,7 @@ pub(crate) type BootstrapStep = Result<Vec<Step>, String>;
 
 const EMPTY: &str = "the ensemble is new, and no member has data";
 
-/// Seconds for which a new PVC may take to bind. It could bind to an existing volume with data, as on a node with local disks.
+/// Seconds for which a new PVC may take to bind. An ensemble that began earlier would begin without members that are about to start.
 const BINDING_SECONDS: i64 = 30;
 
 /// An ensemble that has not begun.
@@ -59,8 +59,27 @@ fn may_bind_to_data(ensemble: &ZkEnsemble, claim: &Volume) -> bool {
     predates_resource(ensemble, claim) || claim.names_source
 }
 
-/// The voters that a new ensemble begins without, as when one zone takes no pods. Their PVCs have never had a volume, so they
-/// have no data. The list is empty unless the other voters are a quorum.
+/// Whether the member provably has no data, although it does not answer: its PVCs have never had a volume, and can only get new ones.
+fn is_unprovisioned(
+    ensemble: &ZkEnsemble,
+    member: &MemberView<'_>,
+    observed: &Observed,
+    now: Timestamp,
+) -> bool {
+    // The capacity of a PVC is 0 until it has a volume.
+    let is_unbound = |claim: &Volume| {
+        let age = now.duration_since(claim.created_at).as_secs();
+        claim.capacity == 0 && !may_bind_to_data(ensemble, claim) && age >= BINDING_SECONDS
+    };
+
+    member.server_status().is_none()
+        && observed.volumes.contains_key(&member.id)
+        && observed.volumes_of(member.id).all(is_unbound)
+        && !observed.volume_limits.free_volumes.contains_key(&member.id)
+}
+
+/// The voters that a new ensemble begins without, as when one zone takes no pods. The list is empty unless the other voters are a
+/// quorum.
 pub(crate) fn unprovisioned_voters(
     ensemble: &ZkEnsemble,
     view: &EnsembleView<'_>,
@@ -74,19 +93,7 @@ pub(crate) fn unprovisioned_voters(
         return Vec::new();
     }
 
-    // The capacity of a PVC is 0 until it has a volume.
-    let is_unbound = |claim: &Volume| {
-        let age = now.duration_since(claim.created_at).as_secs();
-        claim.capacity == 0 && !may_bind_to_data(ensemble, claim) && age >= BINDING_SECONDS
-    };
-    let unprovisioned = view.ids(|member| {
-        let has_claim = observed.volumes.contains_key(&member.id);
-        member.voter
-            && member.server_status().is_none()
-            && has_claim
-            && observed.volumes_of(member.id).all(is_unbound)
-    });
-
+    let unprovisioned = view.ids(|member| member.voter && is_unprovisioned(ensemble, member, observed, now));
     let leaves_quorum = view.membership.voters.len() - unprovisioned.len() >= view.membership.quorum();
     if leaves_quorum { unprovisioned } else { Vec::new() }
 }
@@ -150,7 +157,21 @@ impl Bootstrap<'_> {
                  data: let the PVC bind, or delete the PVC and the pod"
             );
         }
-        format!("{member} has yet to answer")
+
+        let cause = match self.observed.volume_limits.free_volumes.get(&member.id).filter(|_| is_stuck) {
+            None => return format!("{member} has yet to answer"),
+            Some(FreeVolume::Named(volume)) => {
+                format!("its PVC may bind to the PersistentVolume {volume}, which may have data")
+            }
+            Some(FreeVolume::Unknown) => {
+                "the operator cannot list the PersistentVolumes, so its PVC may bind to one with data"
+                    .to_owned()
+            }
+        };
+        let field = if member.voter { "replicas" } else { "observers" };
+        format!(
+            "{member} has yet to answer, and {cause}: make its pod start, or lower spec.{field} to begin without it"
+        )
     }
 
     /// The decision from the names of the directories with a history, those of former members included.
@@ -179,15 +200,15 @@ impl Bootstrap<'_> {
         self.view.members.iter().filter(|member| self.may_have_data(member))
     }
 
-    /// Whether the ensemble waits for the member's answer. An observer counts only before the first record, and only if its PVC
-    /// is older than the resource: it may then have the data of an earlier ensemble.
+    /// Whether the ensemble waits for the member's answer. An observer counts only before the first record: its volume may have the
+    /// data of an earlier ensemble.
     fn may_have_data(&self, member: &MemberView<'_>) -> bool {
         if member.voter {
             return true;
         }
-        let volume = self.observed.volumes.get(&member.id);
         self.observed.first_members.is_none()
-            && volume.is_some_and(|volume| predates_resource(self.ensemble, volume))
+            && self.observed.volumes.contains_key(&member.id)
+            && !is_unprovisioned(self.ensemble, member, self.observed, self.now)
     }
 
     /// Records that the ensemble has begun, if a quorum has a history or a user chose the member whose data to keep.

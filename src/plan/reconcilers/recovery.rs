@@ -343,7 +343,7 @@ fn has_lost_its_vote(context: &ReconcileContext<'_>, member: &MemberView<'_>) ->
 pub(crate) struct VoteWait<'a> {
     /// The voters that withhold their votes, those with the newest files first.
     waiting: Vec<&'a MemberView<'a>>,
-    /// The voters that do not answer, and those that take no part and have not told the others how much they have.
+    /// The voters that do not answer, and the awaited members that have not told the others how much they have.
     pub(crate) absent: Vec<MemberId>,
     /// How many of `waiting` a quorum needs.
     missing_votes: usize,
@@ -378,6 +378,10 @@ impl<'a> VoteWait<'a> {
                 absent.push(member.id);
             }
         }
+
+        let silent_observers =
+            view.all().filter(|member| !member.voter && member.data == MemberData::Unknown);
+        absent.extend(silent_observers.map(|observer| observer.id).filter(|id| awaited.contains(id)));
 
         let missing_votes = view.membership.quorum().saturating_sub(votes);
         if absent.is_empty() || missing_votes == 0 || waiting.len() < missing_votes {

@@ -3,7 +3,7 @@
 use zk_crd::ConditionType;
 use zk_plan::status::summary;
 use zk_plan::volumes::old_volumes::newest;
-use zk_plan::{History, MemberId, Membership, Zxid};
+use zk_plan::{FreeVolume, History, MemberId, Membership, Zxid};
 
 use crate::beginnings::{ask_for_restore, leave_data, lose_zone};
 use crate::fake::{Fake, Quality, ensemble};
@@ -163,6 +163,28 @@ fn an_unbound_pvc_that_names_its_volume_is_awaited() {
 
     assert!(summary.contains("may get a volume with data"), "{summary}");
     assert_eq!(fake.admin_actions(), [""; 0]);
+}
+
+/// Fault: the ensemble began empty after 30 s, and the PVC later got a local volume with the only copy of the old data.
+#[test]
+fn an_unbound_pvc_that_may_get_an_existing_volume_is_awaited() {
+    let named = FreeVolume::Named("local-7".to_owned());
+    for (member, volume, cause) in [
+        (3, named.clone(), "the PersistentVolume local-7"),
+        (3, FreeVolume::Unknown, "cannot list the PersistentVolumes"),
+        (101, named, "lower spec.observers"),
+    ] {
+        let mut fake = Fake::new(ensemble(3, 1));
+        lose_zone(&mut fake, &[MemberId(member)]);
+        fake.disks.free_volumes.insert(MemberId(member), volume);
+
+        let summary = fake.run(60).summary.clone();
+        assert!(summary.contains(cause), "{summary}");
+        assert_eq!(fake.admin_actions(), [""; 0]);
+
+        fake.disks.free_volumes.clear();
+        assert!(fake.run(30).status.is_true(ConditionType::Available), "{}", fake.picture());
+    }
 }
 
 fn is_ready(fake: &mut Fake) -> bool {

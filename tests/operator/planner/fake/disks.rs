@@ -21,6 +21,8 @@ pub(crate) struct Disks {
     pub(crate) nodes_off: std::collections::BTreeSet<String>,
     /// The members whose PVCs get no volume, as in a zone that takes no pods.
     pub(crate) unbound: std::collections::BTreeSet<MemberId>,
+    /// The existing volumes that such PVCs would get.
+    pub(crate) free_volumes: BTreeMap<MemberId, zk_plan::FreeVolume>,
     /// A storage class that does not exist.
     pub(crate) missing_class: Option<String>,
     /// Whether the operator may read classes, and so knows of the missing one.

@@ -76,6 +76,7 @@ impl Fake {
                 .collect(),
             tied: self.members.keys().copied().filter(|id| self.is_tied(*id)).collect(),
             missing_classes: class.filter(is_known_to_be_missing).cloned().collect(),
+            free_volumes: self.disks.free_volumes.clone(),
         }
     }
 
