@@ -2,6 +2,7 @@
 //!
 //! A byte that cannot be decoded does not fail [`read`], because it may stand in a comment. The parser of a format knows its
 //! comments, and refuses a value that [`is_garbled`]. A file with a secret has no comments, so [`read_secret`] refuses it whole.
+//! Each error about the encoding has the kind `InvalidData`.
 
 use std::fs::File;
 use std::io::{self, Read as _};
@@ -22,9 +23,7 @@ pub const GARBLED: &str = "has a byte that is no text in UTF-8, or Ctrl-Z: save 
 pub fn read(path: impl AsRef<Path>) -> io::Result<String> {
     let text = decode(&read_bytes(path)?);
     match text.lines().position(|line| line.contains('\0')) {
-        Some(index) => {
-            Err(io::Error::other(format!("line {} has a zero byte: save the whole file as UTF-8", index + 1)))
-        }
+        Some(index) => Err(undecodable(index, "has a zero byte: save the whole file as UTF-8")),
         None => Ok(text),
     }
 }
@@ -36,9 +35,13 @@ pub fn read(path: impl AsRef<Path>) -> io::Result<String> {
 pub fn read_secret(path: impl AsRef<Path>) -> io::Result<String> {
     let text = read(path)?;
     match text.lines().position(is_garbled) {
-        Some(index) => Err(io::Error::other(format!("line {} {GARBLED}", index + 1))),
+        Some(index) => Err(undecodable(index, GARBLED)),
         None => Ok(text),
     }
+}
+
+fn undecodable(line_index: usize, fault: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, format!("line {} {fault}", line_index + 1))
 }
 
 /// Reads a secret that is one token, without the white space around it.

@@ -520,7 +520,7 @@ fn rand_seed(my_id: ServerId) -> u64 {
 fn read_token_file(settings: &mut Settings) -> Option<PathBuf> {
     let file = PathBuf::from(settings.text("admin.actsTokenFile")?);
     if let Err(error) = zk_text::file::read_secret(&file)
-        && error.kind() == std::io::ErrorKind::Other
+        && error.kind() == std::io::ErrorKind::InvalidData
     {
         let text =
             format!("admin.actsTokenFile: no request is accepted, because in {} {error}", file.display());

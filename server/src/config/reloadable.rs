@@ -158,7 +158,7 @@ pub(super) fn read_session_passwords(settings: &mut Settings) -> SessionPassword
         return SessionPasswords::default();
     };
     let read = zk_text::file::read_secret(&file).map_err(|error| match error.kind() {
-        std::io::ErrorKind::Other => format!(
+        std::io::ErrorKind::InvalidData => format!(
             "cannot be read: {error}. But do not convert a secret of random bytes, because that ends all sessions: rotate it with \
              the version that has used it"
         ),
