@@ -108,6 +108,10 @@ pub const ALL: &[(&str, &str)] = &[
     ),
     ("earlier_ensemble_wins", "a voter with data from before the file `initialize` undoes new writes"),
     ("observer_with_more_ignored", "voters that have lost their data go on beside an observer that has it"),
+    (
+        "absent_observer_ignored",
+        "voters that have lost their data go on without an observer that may have it",
+    ),
     ("yield_outlives_its_cause", "a member that serves still tells others that it will give up its data"),
     ("late_voters_epoch_forgotten", "leaders step down again and again for a slow voter that skips epochs"),
     (

@@ -14,7 +14,7 @@ use zk_core::replay::Replayed;
 use zk_core::space::DiskSpace;
 use zk_core::tree::DataTree;
 use zk_jute::Zxid;
-use zk_jute::damage::HistoryState;
+use zk_jute::damage::{HistoryState, TrustedHistory};
 use zk_jute::tree_snapshot::UnappliedTail;
 use zk_store::{Disk, MemberFiles, Recovered, Store, StoreError, discard_older_quarantines, stream_snapshot};
 
@@ -300,12 +300,18 @@ pub fn trust_stopped<D: Disk>(
     store: &mut Store<D>,
     loaded: Result<LoadedHistory, StoreError>,
     now_ms: i64,
-) -> Result<Result<zk_jute::damage::TrustedHistory, String>, StoreError> {
-    if loaded.is_ok_and(|found| found.history == HistoryState::Intact) {
-        return Ok(Err(
-            "a start accepts these files. If the member then waits, run this command while it runs"
-                .to_owned(),
-        ));
+) -> Result<Result<TrustedHistory, String>, StoreError> {
+    let Some(intact) = loaded.ok().filter(|found| found.history == HistoryState::Intact) else {
+        return store.trust(now_ms);
+    };
+
+    // Only intact files are detached. A person who overrules damage may not have noticed yet that the list of members is missing.
+    if store.detach_from_voters()? {
+        let last = intact.last_logged;
+        return Ok(Ok(TrustedHistory { last, logged: last, kept: None }));
     }
-    store.trust(now_ms)
+    Ok(
+        Err("a start accepts these files. If the member then waits, run this command while it runs"
+            .to_owned()),
+    )
 }

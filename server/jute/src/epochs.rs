@@ -143,7 +143,7 @@ pub struct Lineage {
     pub match_zxids: BTreeMap<ServerId, Zxid>,
     /// The trees that the member has written as its last snapshots.
     pub snapshots: BTreeMap<Zxid, Fingerprint>,
-    /// The member has last served with other voters, on these very files. Those voters may still serve.
+    /// The member has last served with other voters. Those voters may still serve.
     pub has_other_voters: bool,
 }
 

@@ -253,10 +253,13 @@ def test_emptied_voters_wait_for_an_observer_that_has_the_data(tmp_path, remedy)
             member.shell("sed -i '/^server.4/s/$/:observer/' zoo.cfg")
         hosts.start()
         hosts.write("old")
-        hosts.stop(1, 2, 3)
+        hosts.stop()
         hosts.run(MOVE_AWAY, 1, 2, 3)
         boot(hosts, 1, 2, 3)
 
+        assert_no_service(hosts)
+        assert all("waits for server 4, which may have data" in status_of(voter) for voter in hosts.some(1, 2, 3))
+        boot(hosts, 4)
         assert_no_service(hosts)
         assert all("observer 4 has writes that no voter has" in status_of(voter) for voter in hosts.some(1, 2, 3))
         if remedy == "trust":
@@ -286,12 +289,15 @@ def test_a_member_does_not_run_standalone_beside_the_other_voters(hosts):
     hosts.start(1)
     hosts.write("since")
 
-    # The ensemble has only this voter now, so it may run standalone. So may a copy of another member.
+    # The ensemble has only this voter now, so it may run standalone. A copy of another member may only have moved to a new disk.
     time.sleep(1)
     hosts.stop()
     hosts.run(f"{BACK_UP}; {RESTORE}", 2)
     for member in hosts.some(1, 2):
         member.shell("sed -i '/^server\\./d;/^standaloneEnabled/d' zoo.cfg")
+    assert hosts[2].launch().process.wait(READY_TIMEOUT_S) == 2
+    assert "run `zk-server trust`" in hosts[2].said()
+    hosts[2].shell("zk-server trust zoo.cfg")
     for _ in range(2):
         hosts.start(1, 2)
         assert [member.nodes() for member in hosts.some(1, 2)] == [{"old", "since"}, {"old"}]

@@ -83,9 +83,7 @@ def test_writes_of_a_standalone_server_are_kept_although_the_ensemble_has_their_
     forked.stop()
     config = forked.config.read_text()
     forked.config.write_text(re.sub(r"(?m)^server\..*", "", config))
-    # Only a copy of a member's files may run standalone.
-    original = (forked.data / "version-2").rename(tmp_path / "original")
-    shutil.copytree(original, forked.data / "version-2")
+    subprocess.run([server_binary(), "trust", forked.config], check=True)
     assert unusual(zoo, forked.start()) == {}
     for member, count in ((forked, 1), (other, 9)):
         with client(member.address) as zk:

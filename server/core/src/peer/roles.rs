@@ -32,7 +32,7 @@ const BACKOFF_TICKS_MAX: u64 = 30;
 
 const MEMBERS_MISSING: &str = "this server has been a member of an ensemble, and would now run standalone beside the other voters, \
      so that writes would be lost. Put the server.N lines of all members back. If the others are gone for good, leave only the line \
-     of this server, and set standaloneEnabled=false";
+     of this server, and set standaloneEnabled=false. If these files are a copy that will never join them, run `zk-server trust`";
 
 impl Peer {
     /// Ends the role. The next one begins when all disk operations are complete.

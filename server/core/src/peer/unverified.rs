@@ -169,6 +169,19 @@ impl Peer {
         }
     }
 
+    /// Decides again after a notification of an observer, whose report the caller has recorded.
+    pub(super) fn hear_observer(&mut self, parts: &mut CtxParts<'_>, from: ServerId) {
+        if self.unverified_cause().is_none() || self.reconsider_vote(parts).is_none() {
+            return;
+        }
+
+        let is_unconfirmed =
+            self.replies.last_report_of(from).is_some_and(|(_, messages)| !messages.is_confirmed());
+        if is_unconfirmed {
+            self.ask(parts, from);
+        }
+    }
+
     pub(super) fn ask_all(&self, parts: &mut CtxParts<'_>) {
         let mut members = self.member.quorum().voters();
         if self.unverified_cause().is_some() {
@@ -199,12 +212,14 @@ impl Peer {
 
         let own = self.position_in_files();
         self.replies.forget_reports_of_former_voters(self.member.quorum());
+        let observers: Vec<ServerId> = self.member.members().committed.observers().collect();
         let input = VoteInput {
             settings: VoteSettings::of(&self.member.config),
             cause,
             own,
             admin_override: self.vote_recovery.admin_override,
             quorum: self.member.quorum(),
+            observers: &observers,
             now: parts.now.mono,
         };
         let decision = decide_vote(&self.replies, &input);

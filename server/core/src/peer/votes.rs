@@ -61,8 +61,8 @@ impl Peer {
             self.hear_report(parts, from, notification);
             // An admin action that polls the voters takes the notification as an answer.
             self.action_heard(parts, from, notification);
-        } else if self.unverified_cause().is_some() {
-            self.reconsider_vote(parts);
+        } else {
+            self.hear_observer(parts, from);
         }
         if notification.state == PeerState::Looking {
             // Only members without a leader send transactions for damaged logs, so this sender is worth asking soon.

@@ -6,12 +6,12 @@
 use zk_jute::{ServerId, Zxid};
 
 use super::voter_replies::listed;
-use super::voting::{UnverifiedCause, VoteDecision, VoteStep};
+use super::voting::{AwaitedObserver, UnverifiedCause, VoteDecision, VoteStep};
 
 /// What a member knows of the other voters in an election that has not ended.
 #[derive(Debug)]
 pub(crate) struct Attendance {
-    /// The voters that have not answered, or have gone since.
+    /// The members that have not answered, or have gone since.
     pub absent: Vec<ServerId>,
     /// The highest zxid of this member and of the running voters. `None` if no voter is known to have had data, so that the
     /// ensemble may be new.
@@ -104,7 +104,7 @@ impl VoteWait {
         last: Zxid,
         highest: Option<Zxid>,
     ) -> Option<Self> {
-        let attendance = Attendance { absent: decision.absent, highest };
+        let mut attendance = Attendance { absent: decision.absent, highest };
         let cause = match cause {
             UnverifiedCause::Empty => "this member is empty".to_owned(),
             UnverifiedCause::Restored => {
@@ -123,7 +123,7 @@ impl VoteWait {
             );
             return Some(Self::own_for(voter, text, attendance));
         }
-        if let Some(observer) = decision.newer_observer {
+        if let Some(AwaitedObserver::Newer(observer)) = decision.awaited_observer {
             let text = format!(
                 "{cause}, and observer {observer} has writes that no voter has. To keep them, restore the voters from a copy of \
                  its files. To give them up, run `zk-server trust` on {}",
@@ -135,6 +135,9 @@ impl VoteWait {
             return None;
         }
 
+        if let Some(AwaitedObserver::Silent(observer)) = decision.awaited_observer {
+            attendance.absent.push(observer);
+        }
         let text =
             format!("{cause}, so it waits for {}. {}", attendance.awaited(), attendance.remedy(Self::EACH));
         Some(Self::own(text, attendance))

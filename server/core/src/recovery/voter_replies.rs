@@ -121,7 +121,7 @@ pub(crate) struct Candidate {
 #[derive(Debug, Default)]
 struct Reply {
     history: Option<ReportedHistory>,
-    last_report: Option<HistoryReport>,
+    last_report: Option<(HistoryReport, MessageCount)>,
     vote: Option<PolledVote>,
     last_acked: Option<LogPosition>,
     /// Its candidate since the log repair last asked it. A Java server does not answer the question of a log repair, so its vote
@@ -174,15 +174,13 @@ impl VoterReplies {
 
     /// Call it for voters too, because this member may not know yet that the sender has become an observer.
     pub(crate) fn record_last_report(&mut self, from: ServerId, report: HistoryReport) {
-        self.rows.entry(from).or_default().last_report = Some(report);
+        let row = self.rows.entry(from).or_default();
+        let messages = row.last_report.map(|(_, earlier)| earlier).unwrap_or_default().plus_one();
+        row.last_report = Some((report, messages));
     }
 
-    pub(crate) fn reports_of_observers(
-        &self,
-        quorum: &QuorumVerifier,
-    ) -> impl Iterator<Item = (ServerId, HistoryReport)> {
-        let observers = self.rows.iter().filter(|(member, _)| !quorum.is_voter(**member));
-        observers.filter_map(|(observer, reply)| Some((*observer, reply.last_report?)))
+    pub(crate) fn last_report_of(&self, member: ServerId) -> Option<(HistoryReport, MessageCount)> {
+        self.rows.get(&member)?.last_report
     }
 
     /// Records that a voter serves under a leader. Its last report stays, because that still bounds what this member has lost.

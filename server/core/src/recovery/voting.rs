@@ -40,7 +40,7 @@ use zk_jute::damage::{LogPosition, covers};
 use zk_jute::{ServerId, Zxid};
 
 use super::data_state::VotingRule;
-use super::history_report::{HistoryKind, HistoryReport};
+use super::history_report::HistoryKind;
 use super::voter_replies::{ReportedHistory, VoterReplies};
 use crate::config::{PeerConfig, QuorumVerifier};
 use crate::mutants::{mutant, mutate};
@@ -101,6 +101,7 @@ pub(crate) struct VoteInput<'a> {
     pub own: LogPosition,
     pub admin_override: AdminOverride,
     pub quorum: &'a QuorumVerifier,
+    pub observers: &'a [ServerId],
     pub now: Instant,
 }
 
@@ -114,10 +115,18 @@ pub(crate) struct VoteDecision {
     /// Otherwise a person must act.
     pub blocked_by: Option<ServerId>,
     /// An observer for which the member waits, because it may have commits that no voter has.
-    pub newer_observer: Option<ServerId>,
+    pub awaited_observer: Option<AwaitedObserver>,
     /// The member goes on, although nothing proves that the voters that it has heard have each commit. A disk with more may
     /// return, so the next leader must [skip epochs](zk_jute::epochs::skip_epochs).
     pub may_lose_commits: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum AwaitedObserver {
+    /// It has reported more than any voter has.
+    Newer(ServerId),
+    /// It has sent no confirmed report, or cannot tell how much it has. A Java observer never sends one.
+    Silent(ServerId),
 }
 
 /// What the member does next.
@@ -177,8 +186,8 @@ pub(crate) enum VoteStep {
 /// | 8 | any | the highest position has this member's last zxid | resume with the own log |
 /// | 9 | any | it has another zxid, which a later epoch can make a lower one | vote only for a log that covers that position |
 ///
-/// Unless intact voters have each commit, an observer that has reported more than the highest position turns each step into a
-/// wait, if the member is not allowed. An absent observer holds nothing up, because a new ensemble needs only its voters.
+/// Unless intact voters have each commit, an observer may have the only copy of one. So if the member is not allowed, each step
+/// turns into a wait until all observers have reported, and none has more than the highest position.
 ///
 /// An example of a lower zxid in row 9: this member's log ends at 1/9, and B has entered epoch 2 with a log that ends at 1/6.
 /// B's position is the higher one, because the epoch is compared first. The leader of epoch 2 began without 1/7 to 1/9, so
@@ -189,31 +198,42 @@ pub(crate) fn decide_vote(replies: &VoterReplies, input: &VoteInput<'_>) -> Vote
         return decision;
     }
 
-    let newer_observer = newer_observer(replies, input);
-    mutate!(mutant!("observer_with_more_ignored") => newer_observer = None);
-    if newer_observer.is_none() {
-        return decision;
+    match awaited_observer(replies, input) {
+        None => decision,
+        Some(AwaitedObserver::Newer(_)) if input.is_allowed() => {
+            VoteDecision { may_lose_commits: true, ..decision }
+        }
+        // A new ensemble must begin in epoch 1. For any other, the decision already says that it may lose commits.
+        Some(AwaitedObserver::Silent(_)) if input.is_allowed() => decision,
+        awaited_observer => VoteDecision { awaited_observer, ..VoteDecision::WAIT },
     }
-    if input.is_allowed() {
-        return VoteDecision { may_lose_commits: true, ..decision };
-    }
-    VoteDecision { newer_observer, ..VoteDecision::WAIT }
 }
 
 /// An observer that may have the only copy of a commit. Its report counts at any age, because it may only be restarting.
-fn newer_observer(replies: &VoterReplies, input: &VoteInput<'_>) -> Option<ServerId> {
+fn awaited_observer(replies: &VoterReplies, input: &VoteInput<'_>) -> Option<AwaitedObserver> {
     let reports = RecentReports::of(replies, &input.settings, input.now);
     if intact_voters_have_each_commit(&reports, input.quorum) {
         return None;
     }
 
     let highest = reports.highest_position(input.own);
-    let may_have_more = |report: &HistoryReport| {
-        report.kind == HistoryKind::Unknown || (report.has_data() && !covers(highest, report.last_acked))
+    let is_newer = |observer: &ServerId| {
+        let last = replies.last_report_of(*observer);
+        last.is_some_and(|(report, _)| {
+            report.last_acked.1 > Zxid::ZERO && !covers(highest, report.last_acked)
+        })
     };
-    let (observer, _) =
-        replies.reports_of_observers(input.quorum).find(|(_, report)| may_have_more(report))?;
-    Some(observer)
+    let newer = input.observers.iter().copied().find(is_newer);
+    mutate!(mutant!("observer_with_more_ignored") => newer = None);
+
+    let has_told = |observer: &ServerId| {
+        let last = replies.last_report_of(*observer);
+        last.is_some_and(|(report, messages)| messages.is_confirmed() && report.kind != HistoryKind::Unknown)
+    };
+    let silent = input.observers.iter().copied().find(|observer| !has_told(observer));
+    mutate!(mutant!("absent_observer_ignored") => silent = None);
+
+    newer.map(AwaitedObserver::Newer).or(silent.map(AwaitedObserver::Silent))
 }
 
 fn decide_among_voters(replies: &VoterReplies, input: &VoteInput<'_>) -> VoteDecision {
@@ -241,14 +261,14 @@ impl VoteDecision {
         step: VoteStep::Vote(VotingRule::Own),
         absent: Vec::new(),
         blocked_by: None,
-        newer_observer: None,
+        awaited_observer: None,
         may_lose_commits: false,
     };
     const WAIT: Self = Self {
         step: VoteStep::WaitForVoters,
         absent: Vec::new(),
         blocked_by: None,
-        newer_observer: None,
+        awaited_observer: None,
         may_lose_commits: false,
     };
 }

@@ -20,14 +20,6 @@ pub(super) enum UnobservableFault {
     /// reported, no evidence is left to wait for. For the members this is [`Change::Empty`], after which no disk has the write.
     #[expect(dead_code, reason = "the list is complete, although no plan has this fault")]
     DataVolumesAreAbsent,
-    /// Only an observer has the write, and it does not answer. The voters are then in the same state as those of a new ensemble
-    /// whose observer has not been started.
-    #[expect(dead_code, reason = "the list is complete, although no plan has this fault")]
-    OnlyAnAbsentObserverHasIt,
-    /// Kubernetes gives a new PVC a volume that it calls free, and that has old data. If the ensemble has begun without that
-    /// voter, no member had read the volume.
-    #[expect(dead_code, reason = "the list is complete, although no plan has this fault")]
-    FreeVolumeHasData,
     /// A person gives up writes twice, on members that have nothing in common. No member knows of both decisions, so only the
     /// clock orders them, in the steps of [`zk_jute::epochs::skip_epochs`].
     #[expect(dead_code, reason = "the list is complete, although no plan has this fault")]

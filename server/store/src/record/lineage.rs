@@ -33,7 +33,6 @@ use crate::disk::{Disk, DiskFile};
 use crate::error::StoreError;
 use crate::files;
 use crate::names::{LINEAGE, Layout, STAGED_LINEAGE};
-use crate::record::hard_state_files;
 use crate::store::Store;
 
 const UNKNOWN_TIME: i64 = i64::MIN;
@@ -101,18 +100,20 @@ impl<D: Disk> Store<D> {
         let _ = file.and_then(|mut file| file.write_at(0, &self.encode_lineage(lineage)));
     }
 
-    /// Lets a copy of a member's files, such as a backup, serve on its own. Call it before the hard state is written again, after
-    /// which the files look like the server's own.
-    pub(crate) fn detach_copied_lineage(&self) {
-        if self.cfg.asks_voters {
-            return;
+    /// Lets the files of a member serve without its other voters, as a person asks with `zk-server trust`. Returns false if they
+    /// need no such permission.
+    ///
+    /// # Errors
+    /// The file cannot be written.
+    pub fn detach_from_voters(&self) -> Result<bool, StoreError> {
+        let lineage = read(&self.disk, &self.layout);
+        if self.cfg.asks_voters || !lineage.has_other_voters {
+            return Ok(false);
         }
 
-        let lineage = read(&self.disk, &self.layout);
-        let is_copy = hard_state_files::read(&self.disk, &self.layout).is_none_or(|found| found.is_copied);
-        if lineage.has_other_voters && is_copy {
-            self.record_lineage(&Lineage { has_other_voters: false, ..lineage });
-        }
+        let detached = encode(&Lineage { has_other_voters: false, ..lineage });
+        files::write_whole(&self.disk, &self.layout.in_snap_dir(LINEAGE), &detached)?;
+        Ok(true)
     }
 
     /// Call it before a snapshot gets its name. A start replays nothing from before that snapshot, so only this file has the

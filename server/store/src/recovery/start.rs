@@ -194,7 +194,6 @@ impl<D: Disk> Store<D> {
     ) -> Result<Recovered<L::Database>, StoreError> {
         let resync = self.prepare_directories()?;
         self.read_record();
-        self.detach_copied_lineage();
         // Complete the installation of a leader's snapshot that a crash has interrupted. Then give a snapshot that a user has put
         // here (a download) the name with its zxid.
         let mut repairs = self.finish_install()?;
