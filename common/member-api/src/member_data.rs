@@ -71,7 +71,11 @@ impl<Id> ServerStatus<Id> {
             return MemberData::Diverged;
         }
         if self.data_error.is_some() {
-            return if self.awaited_voters.is_empty() { MemberData::Damaged } else { MemberData::Unverified };
+            return if self.awaited_members.is_empty() {
+                MemberData::Damaged
+            } else {
+                MemberData::Unverified
+            };
         }
         if self.no_history {
             return MemberData::Blank;

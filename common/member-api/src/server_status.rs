@@ -100,10 +100,10 @@ pub struct ServerStatus<Id = i64> {
     pub epochs: Vec<EpochEnd>,
     /// Whether it has no history, not even an empty one. Without a history it has no vote.
     pub no_history: bool,
-    /// The absent voters for which it withholds its vote, because its history is empty, restored or copied. The wait ends when they
+    /// The absent voters or observers for which it withholds its vote, because its history is empty, restored or copied. The wait ends when they
     /// run, or with `zk-server trust`. With restored or copied files, `data_error` has the reason, although the files are not damaged.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub awaited_voters: Vec<i64>,
+    pub awaited_members: Vec<i64>,
     /// Whether it runs with its `follow.*` settings, as an observer of another ensemble.
     pub following: bool,
     /// Its latest resync.

@@ -75,8 +75,8 @@ pub struct PeerStatus {
     pub waits: Option<Arc<str>>,
     /// It votes, but why other voters do not, and the command that ends their wait.
     pub others_wait: Option<Arc<str>>,
-    /// The absent voters for which it withholds its vote, because they may have writes that it has lost.
-    pub awaited_voters: Vec<ServerId>,
+    /// The absent members for which it withholds its vote, because they may have writes that it has lost.
+    pub awaited_members: Vec<ServerId>,
     pub epochs: zk_jute::epochs::EpochTable,
     /// An operator's fence, and why it is there.
     pub fence: Option<Arc<str>>,

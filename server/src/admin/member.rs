@@ -106,7 +106,7 @@ pub(super) fn server_status(admin: &Admin, peer_status: &PeerStatus) -> ServerSt
         set_aside: disk.set_aside,
         epochs: peer_status.epochs.rows().iter().map(epoch_end).collect(),
         no_history: peer_status.no_history,
-        awaited_voters: ids(peer_status.awaited_voters.iter().copied()),
+        awaited_members: ids(peer_status.awaited_members.iter().copied()),
         following: admin.config.following.is_some(),
         resync: peer_status.resync.as_ref().map(|resync| resync_status(resync, admin.clock.now().wall_ms)),
         last_fault: admin.storage.faults.last(),

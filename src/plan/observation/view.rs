@@ -490,9 +490,9 @@ impl<'a> MemberView<'a> {
         self.data.is_unusable()
     }
 
-    /// The voters for which it says that it waits.
-    pub(crate) fn awaited_voters(&self) -> impl Iterator<Item = MemberId> + use<'a> {
-        let ids = self.server_status().into_iter().flat_map(|status| &status.awaited_voters);
+    /// The members for which it says that it waits.
+    pub(crate) fn awaited_members(&self) -> impl Iterator<Item = MemberId> + use<'a> {
+        let ids = self.server_status().into_iter().flat_map(|status| &status.awaited_members);
         ids.map(|id| MemberId(id.cast_unsigned()))
     }
 

@@ -358,7 +358,7 @@ impl<'a> VoteWait<'a> {
             return None;
         }
 
-        let awaited: BTreeSet<MemberId> = view.voters().flat_map(MemberView::awaited_voters).collect();
+        let awaited: BTreeSet<MemberId> = view.voters().flat_map(MemberView::awaited_members).collect();
         let mut absent = Vec::new();
         let mut votes = 0;
         let mut waiting = Vec::new();
@@ -448,7 +448,7 @@ pub(crate) fn trust_command(context: &ReconcileContext<'_>) -> Option<String> {
     // A member that waits for a running voter cannot reach that voter, so `trust` would give up writes and still form no quorum.
     // A member without a node is a local process, in which `kubectl exec` cannot run the command.
     let misses_running_voter =
-        |member: &&MemberView<'_>| member.awaited_voters().any(|id| !wait.absent.contains(&id));
+        |member: &&MemberView<'_>| member.awaited_members().any(|id| !wait.absent.contains(&id));
     if trusted.iter().any(|member| misses_running_voter(member) || member.node().is_none()) {
         return None;
     }

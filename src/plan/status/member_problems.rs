@@ -134,7 +134,7 @@ fn reported_state(
 ) -> Option<BadState> {
     // Such files are not damaged, so the member only counts as away.
     if member.data == MemberData::Unverified {
-        let awaited = context.pods(member.awaited_voters());
+        let awaited = context.pods(member.awaited_members());
         let predicate = format!("waits for {awaited}, because its files may be an older copy");
         return Some(BadState::new(Reason::VotersNotSynced, predicate));
     }

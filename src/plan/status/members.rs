@@ -133,7 +133,7 @@ fn unusual_state(
 
     let is_divergent = context.consistency.wrong().contains(&member.id);
     match member.data {
-        MemberData::Unverified => Some(format!("waits for {}", context.pods(member.awaited_voters()))),
+        MemberData::Unverified => Some(format!("waits for {}", context.pods(member.awaited_members()))),
         MemberData::Damaged => Some(format!("data cannot be used: {}", member.why_unusable()?)),
         MemberData::Suspected => Some(MemberState::InDoubt.to_string()),
         MemberData::Blank if !is_divergent => Some("without data".to_owned()),

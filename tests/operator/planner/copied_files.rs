@@ -56,6 +56,20 @@ fn the_status_names_the_absent_voter_what_may_be_lost_and_the_command() {
 }
 
 #[test]
+fn the_status_names_an_absent_observer_for_which_copied_voters_wait() {
+    let mut fake = Fake::settled(ensemble(3, 1));
+    fake.crash(MemberId(101), 10_000);
+    (1..=3).for_each(|id| fake.copy_files(MemberId(id)));
+    fake.run(60);
+
+    let shown = text(&fake.ensemble, &[], fake.now);
+    assert!(shown.contains("do not vote until zoo-101 is back"), "{shown}");
+    assert_eq!(fake.next_command(), Some(trust(&["zoo-1", "zoo-2"])));
+    fake.obey(&trust(&["zoo-1", "zoo-2"]));
+    assert!(fake.run(10).status.leader.is_some());
+}
+
+#[test]
 fn the_command_names_as_many_members_as_a_quorum_needs_and_the_newest_first() {
     let mut fake = without_last_voter(3, &[1]);
     fake.run(60);

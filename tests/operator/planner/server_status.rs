@@ -201,7 +201,7 @@ fn of_overlapping_flags_the_one_wins_that_keeps_the_member_out() {
         (|status| status.doubt = Some(String::new()), MemberData::Suspected),
         (|status| status.no_history = true, MemberData::Blank),
         (|status| status.data_error = Some(String::new()), MemberData::Damaged),
-        (|status| status.awaited_voters = vec![2], MemberData::Unverified),
+        (|status| status.awaited_members = vec![2], MemberData::Unverified),
         (|status| status.diverged = true, MemberData::Diverged),
     ];
     let mut status = ServerStatus::default();

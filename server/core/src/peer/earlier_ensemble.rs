@@ -7,7 +7,6 @@
 //! To ignore a voter is as safe as its absence. So a wrong clock can cause a wait here, but no loss that an election would have
 //! prevented.
 
-use zk_jute::election::Notification;
 use zk_jute::{ServerId, Zxid};
 
 use super::Peer;
@@ -16,9 +15,8 @@ use crate::recovery::history_report::{HistoryKind, HistoryReport};
 
 impl Peer {
     /// Records and returns whether the sender would win with a history that existed before that of this member began.
-    pub(super) fn hear_earlier_ensemble(&mut self, from: ServerId, notification: &Notification) -> bool {
-        let is_earlier =
-            HistoryReport::read(notification).is_some_and(|report| self.is_earlier(from, report));
+    pub(super) fn hear_earlier_ensemble(&mut self, from: ServerId, report: Option<HistoryReport>) -> bool {
+        let is_earlier = report.is_some_and(|report| self.is_earlier(from, report));
         mutate!(mutant!("earlier_ensemble_wins") => is_earlier = false);
 
         if is_earlier {

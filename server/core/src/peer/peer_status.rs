@@ -32,7 +32,7 @@ impl Peer {
                 .present_wait()
                 .filter(|wait| !wait.is_own)
                 .map(|wait| wait.text.as_str().into()),
-            awaited_voters: self.awaited_voters(),
+            awaited_members: self.awaited_members(),
             epochs: member.journal.epochs().clone(),
             serving: member.shared.is_serving() || self.leads_only(),
             read_only: member.shared.service() == Service::ReadOnly,
@@ -80,7 +80,7 @@ impl Peer {
         }
     }
 
-    fn awaited_voters(&self) -> Vec<ServerId> {
+    fn awaited_members(&self) -> Vec<ServerId> {
         self.present_wait().map(|wait| wait.awaited.clone()).unwrap_or_default()
     }
 

@@ -121,6 +121,7 @@ impl Peer {
         parts: &mut CtxParts<'_>,
         from: ServerId,
         notification: &Notification,
+        sent_report: Option<HistoryReport>,
     ) {
         let has_leader = matches!(notification.state, PeerState::Leading | PeerState::Following);
         // The vote has the leader's new epoch once a quorum has synchronized with it. With epoch 0, the voters have only elected
@@ -131,7 +132,6 @@ impl Peer {
         }
 
         // A Java server sends no report, so `of_vote` derives one: that server has no more than the candidate that it votes for.
-        let sent_report = HistoryReport::read(notification);
         let Some(report) = sent_report.or_else(|| HistoryReport::of_vote(notification, self.member.my_id()))
         else {
             return;

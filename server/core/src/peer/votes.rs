@@ -35,13 +35,15 @@ impl Peer {
             parts.out.emit(Effect::Observe(Observation::LinkFault { peer: from, why }));
             return;
         }
-        if self.hear_earlier_ensemble(from, notification) {
+
+        let report = HistoryReport::read(notification);
+        if self.hear_earlier_ensemble(from, report) {
             // Only a member that has a leader answers, which makes the sender give up its data.
             let is_voter = true;
             return self.notified_outside_election(parts, from, is_voter, notification);
         }
 
-        if let Some(report) = HistoryReport::read(notification)
+        if let Some(report) = report
             && self.member.members().committed.line(from).is_some()
         {
             self.replies.record_last_report(from, report);
@@ -58,7 +60,7 @@ impl Peer {
         // Recovery hears the notification first, because it may take away the vote of this member.
         let is_voter = self.member.quorum().is_voter(from);
         if is_voter {
-            self.hear_report(parts, from, notification);
+            self.hear_report(parts, from, notification, report);
             // An admin action that polls the voters takes the notification as an answer.
             self.action_heard(parts, from, notification);
         } else {

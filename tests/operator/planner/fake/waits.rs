@@ -23,7 +23,7 @@ impl Fake {
         takes_calls(member) && takes_calls(other) && understand(&member.revision, &other.revision)
     }
 
-    /// The voters that have not reported to the member or withhold their data, if one of them may have a commit that the others lack.
+    /// The members that have not reported to this one or withhold their data, if one of them may have a commit that the others lack.
     fn awaited_by(&self, id: MemberId) -> Vec<MemberId> {
         let (member, members) = (&self.members[&id], self.wanted());
         let reporter = |other: &MemberId| self.members.get(other).filter(|it| self.hears(member, it));
@@ -46,7 +46,12 @@ impl Fake {
         let withholds_more = |it: &FakeMember| {
             is_older_copy && !has_candidate && it.store.fenced.is_some() && it.store.until.is_none()
         };
-        others().filter(|other| reporter(other).is_none_or(withholds_more)).collect()
+        let voters: Vec<MemberId> =
+            others().filter(|other| reporter(other).is_none_or(withholds_more)).collect();
+        if !voters.is_empty() || !member.store.is_unverified {
+            return voters;
+        }
+        members.observers.iter().copied().find(|observer| reporter(observer).is_none()).into_iter().collect()
     }
 
     /// Members with copied files become ordinary voters once no voter is awaited.
@@ -69,8 +74,8 @@ impl Fake {
             return;
         }
 
-        status.awaited_voters = self.awaited_by(status.my_id).iter().map(|id| id.0.cast_signed()).collect();
-        if store.is_unverified && !status.awaited_voters.is_empty() {
+        status.awaited_members = self.awaited_by(status.my_id).iter().map(|id| id.0.cast_signed()).collect();
+        if store.is_unverified && !status.awaited_members.is_empty() {
             status.role = Role::Unusable;
             status.data_error = Some("the files of this member are a copy, so it waits".to_owned());
         }
