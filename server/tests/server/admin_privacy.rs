@@ -1,4 +1,4 @@
-//! What a member with a token, as in a pod, shows to callers without that token, and what it logs about them.
+//! What a member shows to callers without credentials, and what it logs about them.
 
 use zk_core::client::FOUR_LETTER_WORDS;
 use zk_core::pipeline::auth::id;
@@ -79,6 +79,26 @@ fn only_the_token_shows_the_paths_of_protected_nodes() {
     }
     for command in commands {
         assert!(get(&member, command, TOKEN).contains("/app/open/hidden-below"), "{command}");
+    }
+}
+
+/// Fault: only a member with a token file hid paths.
+#[test]
+fn without_a_token_file_only_the_super_user_sees_protected_paths() {
+    const SUPER_USER: &str = "DigestAuthenticationProvider.superDigest=ann:7RJfAeIvrl4zdj6sS2fXrQHDvHM=";
+    let dir = tempfile::tempdir().expect("directory");
+    let mut member = Member::new(dir.path(), &format!("admin.snapshot.enabled=false\n{SUPER_USER}"));
+    let mut client = member.start();
+    client.login("bob:secret").expect("login");
+    client.create("/hidden-top", b"").expect("create");
+    plant(&mut client, "/hidden-top/hidden-below");
+    protect(&mut client, "/");
+
+    for auth in ["none", "digest bob:secret"] {
+        assert_eq!(showing(&reports(&member, auth), "hidden-"), [""; 0], "{auth}");
+    }
+    for report in ["/commands/dump", "/commands/watches", "/metrics"] {
+        assert!(get(&member, report, "digest ann:secret").contains("hidden-top"), "{report}");
     }
 }
 
