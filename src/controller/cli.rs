@@ -80,6 +80,7 @@ impl Cli {
             }
             Command::Agent(args) => {
                 log(LogFormat::Text);
+                close_new_files_to_others();
                 let runtime =
                     tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
                 let ended = runtime.block_on(zk_agent::run(args));
@@ -101,6 +102,15 @@ impl Cli {
             Command::Version => Ok(std::io::stdout().write_all(Self::command().render_version().as_bytes())?),
         }
     }
+}
+
+/// The library that writes backups to a volume takes no mode for its files, so the umask must keep other users out.
+fn close_new_files_to_others() {
+    use rustix::fs::Mode;
+    use rustix::process::umask;
+
+    let inherited = umask(Mode::RWXO);
+    umask(inherited | Mode::RWXO);
 }
 
 fn one_thread() -> std::io::Result<tokio::runtime::Runtime> {

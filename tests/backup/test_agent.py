@@ -1,8 +1,10 @@
 """The agent writes, verifies and restores backups of real members."""
 
+import os
 import re
 import shutil
 import signal
+import stat
 import tarfile
 from datetime import datetime
 from urllib.error import HTTPError
@@ -243,3 +245,17 @@ def test_azure_with_wrong_input_retention_a_key_and_a_signature(zoo, tmp_path):
             agent.wait_copied(zxid)
         # The portal shows a signature with the question mark.
         assert restored(tmp_path, azure.store(field="storageSasToken", value=f"?{signature()}")) == digest
+
+
+def test_other_users_cannot_read_the_backups_on_a_volume(single, tmp_path):
+    folder = tmp_path / "volume/zk/zoo"
+    inherited = os.umask(0o022)
+    try:
+        # An earlier agent has left this folder open.
+        folder.mkdir(parents=True)
+        with single.backups() as agent:
+            agent.wait_copied(write(single)[0])
+    finally:
+        os.umask(inherited)
+    assert list(folder.rglob("snapshot.*"))
+    assert [path for path in (folder, *folder.rglob("*")) if path.stat().st_mode & stat.S_IRWXO] == []

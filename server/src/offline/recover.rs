@@ -10,6 +10,7 @@ use rustix::fs::{FlockOperation, flock};
 use tracing::error;
 use zk_jute::Zxid;
 use zk_store::FileDisk;
+use zk_store::permissions::close_to_others;
 use zk_store::repair_frames::{RepairedRecord, repair_log_frames};
 
 use super::dump_log::summary;
@@ -83,6 +84,8 @@ fn lock(file: &Path) -> anyhow::Result<File> {
 fn replace<'a>(file: &'a Path, fixed: &Path, damaged: &Path) -> anyhow::Result<&'a Path> {
     fs::hard_link(file, damaged)
         .with_context(|| format!("cannot keep the corrupt log as {}", damaged.display()))?;
+    // The server closes this file at its next start, if this user may not.
+    let _ = close_to_others(damaged);
     fs::rename(fixed, file).with_context(|| format!("cannot replace {}", file.display()))?;
     let dir = file.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
     File::open(dir)

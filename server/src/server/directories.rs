@@ -14,6 +14,7 @@ use tracing::warn;
 use zk_core::config::OnUnusable;
 use zk_store::FileDisk;
 use zk_store::check::{MISPLACED, misplaced_copy};
+use zk_store::permissions::{StillOpen, close_data};
 
 use crate::config::{Config, StorageConfig};
 use crate::disk::owner;
@@ -43,6 +44,14 @@ pub(super) fn prepare(config: &mut StorageConfig) -> anyhow::Result<()> {
         return Ok(());
     }
     lock(log, &config.data_log_dir)
+}
+
+/// Takes the permissions of other users from the data that exists. A failure does not stop the start, because the files
+/// may belong to another user or be on a read-only mount, and the member can serve them.
+pub(super) fn close_to_others(config: &StorageConfig) {
+    for StillOpen { path, error } in close_data(&store_config(config)) {
+        warn!(?path, %error, remedy = "run `chmod o-rwx` on it as its owner", "other users of this host can read data");
+    }
 }
 
 /// Checks that this process may write to the directories. A member that waits with unusable data reports a fault of

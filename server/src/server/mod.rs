@@ -235,6 +235,7 @@ async fn prepare(sources: Sources) -> Result<(Arc<Config>, PortSecurity), StartE
         directories::prepare(&mut config.storage)?;
         directories::check_writable(&config)
             .map_err(|error| StartError { exit: Exit::CorruptData, error })?;
+        directories::close_to_others(&config.storage);
         if sources.my_id.is_some() {
             identity::write(&config.storage.data_dir, config.my_id)?;
         }

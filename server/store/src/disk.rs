@@ -54,6 +54,9 @@ pub trait Disk: Clone {
     /// How full the file system that holds `dir` is.
     fn usage(&self, dir: &Path) -> io::Result<DiskUsage>;
 
+    /// Lets the users read `path` who may read `model`, if the disk knows users. It is for files without data.
+    fn share_like(&self, _path: &Path, _model: &Path) {}
+
     /// Whether `dir` is a symbolic link or a mount point. Such a directory must keep its name: a rename would fail, or a new
     /// directory of that name would be on another disk.
     fn is_anchored(&self, _dir: &Path) -> bool {

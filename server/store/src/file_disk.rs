@@ -1,7 +1,7 @@
 //! [`Disk`] over the real file system.
 //!
 //! A directory is fsynced through a handle of its own, because a name is durable only then; creating a directory
-//! fsyncs each parent for the same reason.
+//! fsyncs each parent for the same reason. What it creates is closed to other users; see [`crate::permissions`].
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -13,6 +13,7 @@ use rustix::fs::{Access, FallocateFlags};
 use rustix::io::Errno;
 
 use crate::disk::{Disk, DiskFile, DiskUsage};
+use crate::permissions;
 
 /// A file that is less than this younger than its directory may have been copied together with it.
 const ONE_COPY: Duration = Duration::from_secs(1);
@@ -31,7 +32,7 @@ impl Disk for FileDisk {
     type File = RealFile;
 
     fn create(&self, path: &Path) -> io::Result<RealFile> {
-        let create = || OpenOptions::new().read(true).write(true).create(true).truncate(true).open(path);
+        let create = || permissions::create_file(path);
         let file = match create() {
             // A run as root may have left a file of this name. Its content is not wanted, so a new file does as well.
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
@@ -68,6 +69,11 @@ impl Disk for FileDisk {
         }
         names.sort_unstable();
         Ok(names)
+    }
+
+    fn share_like(&self, path: &Path, model: &Path) {
+        // Some file systems have no modes. The server can use the file all the same.
+        let _ = permissions::share_like(path, model);
     }
 
     fn is_anchored(&self, dir: &Path) -> bool {
@@ -131,7 +137,7 @@ impl Disk for FileDisk {
         }
         let parent = dir.parent().unwrap_or(Path::new(""));
         self.create_dir_all(parent)?;
-        match fs::create_dir(dir) {
+        match permissions::create_directory(dir) {
             Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
             _ => {}
         }

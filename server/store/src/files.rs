@@ -103,12 +103,26 @@ pub(crate) fn read_small_bytes<D: Disk>(disk: &D, path: &Path) -> Result<Option<
 /// Replaces a small file so that a crash at any point leaves the old or the new content, and returns only
 /// when the new one is durable: write beside it, fsync, rename over it, fsync the directory.
 pub(crate) fn write_small<D: Disk>(disk: &D, path: &Path, content: &str) -> Result<(), StoreError> {
+    write_small_like(disk, path, content, None)
+}
+
+/// As [`write_small`]. The users who may read `model` may also read the new file.
+pub(crate) fn write_small_like<D: Disk>(
+    disk: &D,
+    path: &Path,
+    content: &str,
+    model: Option<&Path>,
+) -> Result<(), StoreError> {
     let tmp = names::tmp_of(path);
     let written = write_whole(disk, &tmp, content.as_bytes());
     if let Err(error) = written {
         // Best effort: on a full disk the leftover takes space, and recovery removes it anyway.
         let _ = disk.remove(&tmp);
         return Err(error);
+    }
+
+    if let Some(model) = model {
+        disk.share_like(&tmp, model);
     }
     rename(disk, &tmp, path)?;
     sync_dir(disk, path.parent().unwrap_or(Path::new("")))

@@ -58,6 +58,8 @@ mod member_files;
 mod mutants;
 mod names;
 mod offline;
+#[cfg(unix)]
+pub mod permissions;
 mod purge;
 mod record;
 mod recovery;

@@ -102,12 +102,20 @@ pub struct MemberFiles<D> {
     points: bool,
     /// What the names begin with in the data directory, where the files go if `zoo.cfg` cannot be replaced.
     fallback: Option<PathBuf>,
+    /// Its permissions are those of each file that is written.
+    zoo_cfg: PathBuf,
 }
 
 impl<D: Disk> MemberFiles<D> {
     /// Beside `zoo.cfg`, as upstream.
     pub fn beside(disk: D, zoo_cfg: &Path) -> Self {
-        Self { disk, main_file: zoo_cfg.to_owned(), points: true, fallback: None }
+        Self {
+            disk,
+            main_file: zoo_cfg.to_owned(),
+            points: true,
+            fallback: None,
+            zoo_cfg: zoo_cfg.to_owned(),
+        }
     }
 
     /// Beside `zoo.cfg` if that file can be replaced, and otherwise in `data_dir`, which is another directory.
@@ -119,7 +127,7 @@ impl<D: Disk> MemberFiles<D> {
     /// In `data_dir`, under the same names.
     pub fn in_data_dir(disk: D, zoo_cfg: &Path, data_dir: &Path) -> Self {
         let name = zoo_cfg.file_name().unwrap_or("zoo.cfg".as_ref());
-        Self { disk, main_file: data_dir.join(name), points: false, fallback: None }
+        Self { main_file: data_dir.join(name), points: false, ..Self::beside(disk, zoo_cfg) }
     }
 
     /// Only the files beside `zoo.cfg`, if there can be any.
@@ -129,7 +137,7 @@ impl<D: Disk> MemberFiles<D> {
 
     fn fallback(&self) -> Option<Self> {
         let main_file = self.fallback.clone()?;
-        Some(Self { disk: self.disk.clone(), main_file, points: false, fallback: None })
+        Some(Self { main_file, points: false, fallback: None, ..self.clone() })
     }
 
     /// The file of a committed configuration.
@@ -176,7 +184,7 @@ impl<D: Disk> MemberFiles<D> {
 
     fn write_own_seen(&self, text: Option<&str>) -> Result<(), StoreError> {
         match text {
-            Some(text) => files::write_small(&self.disk, &self.next(), text),
+            Some(text) => self.write(&self.next(), text),
             None => files::remove_durably(&self.disk, &self.next()).map(drop),
         }
     }
@@ -209,13 +217,13 @@ impl<D: Disk> MemberFiles<D> {
     ) -> Result<(), StoreError> {
         if let Some(fallback) = self.fallback() {
             if !succeeded(self.write_beside(version, text, edit))? {
-                files::write_small(&self.disk, &fallback.own_path_of(version), text)?;
+                self.write(&fallback.own_path_of(version), text)?;
             }
             fallback.remove_older(version)?;
         } else if self.points {
             self.write_beside(version, text, edit)?;
         } else {
-            files::write_small(&self.disk, &self.own_path_of(version), text)?;
+            self.write(&self.own_path_of(version), text)?;
             self.remove_older(version)?;
         }
 
@@ -236,7 +244,7 @@ impl<D: Disk> MemberFiles<D> {
         let mut new_files = vec![path.clone(), suffixed(&self.main_file, ".bak"), tmp_of(&self.main_file)];
         new_files.retain(|file| matches!(self.disk.exists(file), Ok(false)));
 
-        let written = files::write_small(&self.disk, &path, text).and_then(|()| self.point_to(&path, edit));
+        let written = self.write(&path, text).and_then(|()| self.point_to(&path, edit));
         let old_text = self.read(&self.main_file).ok().flatten();
         if written.is_err() && old_text.is_some_and(|text| !text.contains(&*path.to_string_lossy())) {
             // Best effort: no start reads these files.
@@ -264,7 +272,7 @@ impl<D: Disk> MemberFiles<D> {
         }
         // An outdated record would make each start take the list for a new one, so it goes even if the new one does not fit.
         files::remove_durably(&self.disk, &self.written_list())?;
-        match files::write_small(&self.disk, &self.written_list(), text) {
+        match self.write(&self.written_list(), text) {
             Err(StoreError::NoSpace { .. }) => Ok(()),
             written => written,
         }
@@ -301,7 +309,7 @@ impl<D: Disk> MemberFiles<D> {
             Some(_) if !now.is_empty() && now.is_subset(&settings(&copy)) => {
                 Ok(MembersFile::Shortened(copy_of(&path)))
             }
-            Some(text) => files::write_small(&self.disk, &path, &text).map(|()| MembersFile::Restored),
+            Some(text) => self.write(&path, &text).map(|()| MembersFile::Restored),
             None if now == settings(&copy) => Ok(MembersFile::Unchanged),
             None => Ok(MembersFile::Changed),
         }
@@ -319,21 +327,21 @@ impl<D: Disk> MemberFiles<D> {
         }
         if let Some(rest) = text.strip_prefix(FIRST_LINE) {
             text = rest.lines().filter(|line| line.trim() != LAST_LINE).collect::<Vec<_>>().join("\n");
-            files::write_small(&self.disk, &path, &text)?;
+            self.write(&path, &text)?;
         }
         if read_copy(&self.disk, &path).as_ref() == Some(&text) {
             return Ok(());
         }
-        files::write_small(&self.disk, &copy_of(&path), &(copy_head(&path, &text) + &text))
+        self.write(&copy_of(&path), &(copy_head(&path, &text) + &text))
     }
 
     /// The original of a file that was written by a person is kept (upstream `backupOldConfig`).
     fn point_to(&self, path: &Path, edit: impl FnOnce(&str, &str) -> String) -> Result<(), StoreError> {
         let old = self.read(&self.main_file)?.unwrap_or_default();
         if !old.contains("dynamicConfigFile") {
-            files::write_small(&self.disk, &suffixed(&self.main_file, ".bak"), &old)?;
+            self.write(&suffixed(&self.main_file, ".bak"), &old)?;
         }
-        files::write_small(&self.disk, &self.main_file, &edit(&old, &path.to_string_lossy()))
+        self.write(&self.main_file, &edit(&old, &path.to_string_lossy()))
     }
 
     /// The committed configuration of the highest version in the data directory.
@@ -368,6 +376,11 @@ impl<D: Disk> MemberFiles<D> {
             files::remove_durably(&self.disk, &self.path_of(older))?;
         }
         Ok(())
+    }
+
+    /// These files have no znodes, and `zk-server status` reads them. So they are as open or as closed as the user has made `zoo.cfg`.
+    fn write(&self, path: &Path, text: &str) -> Result<(), StoreError> {
+        files::write_small_like(&self.disk, path, text, Some(&self.zoo_cfg))
     }
 
     fn read(&self, path: &Path) -> Result<Option<String>, StoreError> {

@@ -6,7 +6,8 @@ use std::time::Duration;
 use tracing::{info, warn};
 use zk_backup::{Archive, FORMAT, Retention, Schedule, TaskIntervals, Writer, WriterSettings};
 use zk_crd::{BackupSpec, BackupStatus};
-use zk_plan::agent::{AgentReport, AgentTask};
+use zk_plan::agent::{AgentReport, AgentTask, VOLUME};
+use zk_store::permissions::close_to_others;
 
 use super::members::Voters;
 use crate::bucket::Bucket;
@@ -24,6 +25,19 @@ pub(super) struct Backups {
     pub(super) writer: Writer<Bucket, Voters, SystemClock>,
     /// The copy goes on while the schedule is wrong.
     wrong_schedule: Option<String>,
+}
+
+/// Closes the folder with all backups of this name to other users of the volume. The umask covers only new files.
+fn close_earlier_backups(task: &AgentTask, destination_path: &str) {
+    let destination = task.root.join(VOLUME).join(destination_path.trim().trim_start_matches('/'));
+    let folder = destination.join(&task.ensemble);
+
+    // The backups must go on, also in a folder of another user.
+    if let Err(error) = close_to_others(&folder)
+        && error.kind() != std::io::ErrorKind::NotFound
+    {
+        warn!(?folder, %error, "other users of the volume may be able to read the backups");
+    }
 }
 
 impl Backups {
@@ -50,6 +64,9 @@ impl Backups {
             encryption: spec.encryption(),
             ..Access::of_pod("spec.backup", &spec.store, &task.root)
         };
+        if spec.store.volume.is_some() {
+            close_earlier_backups(task, &spec.store.destination_path);
+        }
         let archive =
             Archive::new(Arc::new(Bucket::new(access)), SystemClock::start(), &task.ensemble, &task.uid);
         Self {

@@ -76,6 +76,12 @@ pub(super) fn classify(name: &str) -> Option<NameClass> {
     Some(NameClass { kind, reason, only_copy })
 }
 
+/// True if a file or a directory of this name is retained data.
+#[cfg(unix)]
+pub(crate) fn is_retained(name: &str) -> bool {
+    classify(name).is_some()
+}
+
 /// All retained data, by name.
 ///
 /// # Errors
