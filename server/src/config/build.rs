@@ -166,6 +166,7 @@ pub(super) fn settings_of(sources: &Sources, all: Vec<Property>) -> Settings {
     sources.warn_of_differences(&lines, &mut settings);
     settings.java_properties = sources.java_properties();
     sources.report_hidden(&mut settings);
+    sources.report_misspelled_flags(&mut settings);
     sources.warn_of_unused(&mut settings);
     settings
 }

@@ -101,6 +101,7 @@ fn collect(file: Option<PathBuf>, defines: Vec<String>) -> Result<Settings, Vec<
     let mut settings = Settings::without_key_checks(PropertyOrigin::whole(&name), all);
     settings.java_properties = sources.java_properties();
     sources.report_hidden(&mut settings);
+    sources.report_misspelled_flags(&mut settings);
     for (key, _) in settings.family("") {
         settings.check_spelling(&key);
         settings.refuse_garbled(&key);

@@ -9,6 +9,7 @@ use super::jvm_flags::{JvmFlags, Word, text_of};
 use super::keys::{entry, intended};
 use super::properties::{self, Property, PropertyOrigin};
 use super::source::{Settings, canonical};
+use super::spelling::nearest_flag;
 use super::strictness::java_spelling;
 use super::tls_side::TlsSides;
 
@@ -113,6 +114,15 @@ impl Sources {
                     format!("{key} has no effect: write each KEY=VALUE on a line of its own, without -D");
                 settings.report_lost(origin.clone(), &key, &value, message);
             }
+        }
+    }
+
+    /// Reports each flag that looks like that of another program only because of a slip, such as `-Dzookeper.KEY`.
+    pub(super) fn report_misspelled_flags(&self, settings: &mut Settings) {
+        for Property { key, value, origin } in self.flags().filter(|flag| !is_ours(&flag.key)) {
+            let Some((intended, flag)) = nearest_flag(&key) else { continue };
+            let message = format!("unknown key {key}: write {flag}, or remove it");
+            settings.report_lost(origin, &intended, &value, message);
         }
     }
 

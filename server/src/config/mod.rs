@@ -2,8 +2,8 @@
 //! [`Config`] with all defaults (upstream `QuorumPeerConfig` and the many calls of `System.getProperty`).
 //!
 //! An unknown key gives a warning with its line. A bad value gives a message with file, line and the allowed values.
-//! A key that asks for a protection that is not implemented refuses the start, so that no server runs unprotected by
-//! accident.
+//! A key that asks for a protection and is misspelled or not implemented refuses the start, so that no server runs
+//! unprotected by accident.
 //!
 //! All folders may import this one. It imports none of them.
 
@@ -30,6 +30,7 @@ pub mod sasl;
 mod secrets;
 mod settings;
 pub mod source;
+mod spelling;
 mod strictness;
 #[cfg(test)]
 mod tests;

@@ -9,6 +9,7 @@ use zk_text::file::{GARBLED, is_garbled};
 use super::keys::{self, Treatment};
 use super::properties::{Property, PropertyOrigin};
 use super::secrets::{masked, shown};
+use super::spelling::nearest_key;
 use super::strictness::{asks_for_protection, meaning, system_name};
 use super::tls_side::{Side, TlsSides};
 
@@ -190,9 +191,18 @@ impl Settings {
     /// Reports `key` if another key was meant, and returns whether it did. A Java server ignores such a key, so it must not
     /// begin to work here: `datalogdir` would hide the logs.
     pub(super) fn check_spelling(&mut self, key: &str) -> bool {
-        let Some(intended) = keys::intended(key) else { return false };
+        let (intended, message) = if let Some(intended) = keys::intended(key) {
+            let message = format!("{key} has no effect: write {intended}");
+            (intended, message)
+        } else if let Some(nearest) = nearest_key(key) {
+            let message = format!("unknown key {key}: write {nearest}, or remove it");
+            (nearest, message)
+        } else {
+            return false;
+        };
+
         let (place, value) = (self.place(key), self.text(key).unwrap_or_default());
-        self.report_lost(place, &intended, &value, format!("{key} has no effect: write {intended}"));
+        self.report_lost(place, &intended, &value, message);
         true
     }
 
@@ -207,7 +217,8 @@ impl Settings {
 
     /// Reports that a required key is not set. `what` describes its value.
     pub(super) fn missing(&mut self, key: &str, what: &str) {
-        match self.values.keys().find(|written| keys::intended(written).as_deref() == Some(key)) {
+        let meant_by = |written: &str| keys::intended(written).or_else(|| nearest_key(written));
+        match self.values.keys().find(|written| meant_by(written).as_deref() == Some(key)) {
             Some(written) => {
                 self.error(self.place(written), format!("{key} is not set: write {key}, not {written}"))
             }

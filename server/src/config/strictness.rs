@@ -1,6 +1,6 @@
 //! Whether a bad value stops the start, and the names and words that go with that.
 
-use zk_settings::{JavaSource, OnBadValue, boolean};
+use zk_settings::{JavaSource, OnBadValue, Topic, boolean};
 
 use super::keys::{entry, is_listed};
 
@@ -16,15 +16,53 @@ pub(super) fn if_bad(key: &str) -> OnBadValue {
     }
 }
 
+/// Keys for TLS or authentication that the table lists under another topic.
+const ALSO_PROTECT: &[&str] = &[
+    "admin.actsTokenFile",
+    "admin.portUnification",
+    "authProvider.",
+    "metricsProvider.httpsPort",
+    "metricsProvider.ssl.",
+];
+
+/// Keys of these topics that only grant rights or tune the server. It protects no less without them.
+const PROTECT_NOTHING: &[&str] = &[
+    "allowSaslFailedClients",
+    "DigestAuthenticationProvider.superDigest",
+    "enableEagerACLCheck",
+    "IPAuthenticationProvider.usexforwardedfor",
+    "letAnySaslUserDoX",
+    "netty.server.outstandingHandshake.limit",
+    "SASLAuthenticationProvider.superPassword",
+    "skipACL",
+    "superUser",
+    "X509AuthenticationProvider.superUser",
+];
+
+/// Keys that are stricter with `false` than by default.
+const PROTECT_WHEN_OFF: &[&str] =
+    &["DigestAuthenticationProvider.enabled", "fips-mode", "ssl.quorum.allowReverseDnsLookup"];
+
 /// True if `key=value` asks for encryption or authentication.
-///
-/// Most stores do not: without them, TLS is off or fails. But without `server.trustStore`, another store decides who gets in.
 pub(super) fn asks_for_protection(key: &str, value: &str) -> bool {
+    if value.is_empty() || is_listed(PROTECT_NOTHING, key) {
+        return false;
+    }
+    if is_listed(PROTECT_WHEN_OFF, key) {
+        return meaning(value) == Some(false);
+    }
+
+    // Without most stores, TLS is off or fails. But without `server.trustStore`, another store decides who gets in.
     let fails_without_it = key.contains("Store.") && !key.ends_with("server.trustStore.location");
-    zk_settings::find(key).map_or(key.starts_with("ssl."), |(_, key)| key.protects)
-        && !fails_without_it
-        && !value.is_empty()
-        && meaning(value) != Some(false)
+    if fails_without_it || meaning(value) == Some(false) {
+        return false;
+    }
+
+    let is_about_protection = match zk_settings::find(key) {
+        Some((topic, row)) => row.protects || matches!(topic, Topic::Tls | Topic::Authentication),
+        None => key.starts_with("ssl."),
+    };
+    is_about_protection || is_listed(ALSO_PROTECT, key)
 }
 
 /// The name of `key` among the system properties of a Java server.

@@ -3,6 +3,7 @@ mod guide;
 mod other_programs;
 mod protection;
 mod secure_port;
+mod spelling;
 
 use std::path::PathBuf;
 
