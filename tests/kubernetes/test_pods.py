@@ -88,5 +88,5 @@ def test_only_the_operators_token_gets_a_snapshot(operator, namespace):
             connection.request("GET", "/commands/snapshot", headers={"Authorization": credentials})
             return connection.getresponse().read()
 
-    assert b"the command is disabled" in snapshot("digest eve:secret")
+    assert b"needs the token" in snapshot("digest eve:secret")
     assert snapshot(f"Bearer {token}").startswith(b"ZKSN")

@@ -1,9 +1,9 @@
 //! The admin commands `snapshot` and `restore`, which download and upload a database (upstream `SnapshotCommand`,
 //! `RestoreCommand`).
 //!
-//! The caller needs an [`Authority`]. Unless the settings switch a command on explicitly, the ACL of every node counts
-//! too. A snapshot is streamed from memory and needs no space on the disk. An uploaded one is checked completely before
-//! it is used.
+//! A member with `admin.actsTokenFile` admits only the token. On others, the caller needs an [`Authority`], and the ACL of
+//! every node counts too, unless the settings switch a command on explicitly. A snapshot is streamed from memory and needs
+//! no space on the disk. An uploaded one is checked completely before it is used.
 
 use std::io::{self, Read};
 use std::path::Path;
@@ -39,6 +39,8 @@ use crate::metrics::Counter;
 
 const NOT_READABLE: &str = "Not authorized: the snapshot has nodes or ACLs that this identity may not read. Authenticate as the super user, or set \
                             admin.snapshot.enabled=true, with which the ACL of / alone decides";
+
+const NEEDS_TOKEN: &str = "Not authorized: this command needs the token of admin.actsTokenFile";
 
 /// Chunks between the database and the connection, each of 256 KiB or one node.
 const CHUNKS_MAX: usize = 4;
@@ -138,6 +140,13 @@ async fn admit(
     }
     let proven = authority(admin, &request.caller, &request.headers).await;
     let proven = proven.map_err(|(status, why)| RefusedTransfer::new(status, why))?;
+
+    // Any client may be able to add itself to the ACL of `/`, so no login stands in for the token.
+    let lacks_token = admin.config.admin.acts_token_file.is_some() && !matches!(proven, Authority::Token);
+    if lacks_token {
+        return Err(RefusedTransfer::new(StatusCode::FORBIDDEN, NEEDS_TOKEN));
+    }
+
     let user = match &proven {
         Authority::Token => "admin.actsTokenFile".to_owned(),
         Authority::AllNodes(ids) | Authority::Root(ids) => audit::user_of(ids),

@@ -308,17 +308,23 @@ fn an_ensemble_is_restored_by_its_files_and_by_no_single_member() {
     }
 }
 
+/// Fault: unless the commands were disabled, a login was enough.
 #[test]
-fn commands_that_are_disabled_work_with_the_operators_token_only() {
+fn with_a_token_file_the_commands_work_with_the_token_only() {
     let token = tempfile::NamedTempFile::new().expect("a file");
     fs::write(&token, "the-token\n").expect("token");
-    let off = "admin.snapshot.enabled=false\nadmin.restore.enabled=false";
-    let (_dir, member, _client) =
-        member(&format!("{SETTINGS}\n{off}\nadmin.actsTokenFile={}", token.path().display()));
-    for (auth, status) in [(ANN, 503), ("Bearer another", 401), ("Bearer ", 401), ("Bearer the-token", 200)] {
-        let snapshot = ask(&member, "GET", "snapshot", Some(auth), b"");
-        let restore = ask(&member, "POST", "restore", Some(auth), &snapshot.body);
-        assert_eq!((snapshot.status, restore.status), (status, status), "{auth}");
+
+    for enabled in ["", "true", "false"] {
+        let switches = format!("admin.snapshot.enabled={enabled}\nadmin.restore.enabled={enabled}");
+        let (_dir, member, _client) =
+            member(&format!("{SETTINGS}\n{switches}\nadmin.actsTokenFile={}", token.path().display()));
+        for (auth, status) in
+            [(ANN, 403), ("Bearer another", 401), ("Bearer ", 401), ("Bearer the-token", 200)]
+        {
+            let snapshot = ask(&member, "GET", "snapshot", Some(auth), b"");
+            let restore = ask(&member, "POST", "restore", Some(auth), &snapshot.body);
+            assert_eq!((snapshot.status, restore.status), (status, status), "{auth}, enabled={enabled}");
+        }
     }
 }
 

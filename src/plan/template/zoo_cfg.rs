@@ -49,7 +49,7 @@ const LATER_DEFAULTS: &[(&str, &str)] = &[
 ];
 
 /// Further defaults in pods. These two admin commands ask for an entry in the ACL of `/`, and any client can add that entry
-/// while `/` has its initial ACL. Requests with the operator's token need neither setting.
+/// while `/` has its initial ACL. Only a server of 0.4.0, which `spec.version` can pin, admits such a client beside the token.
 const POD_DEFAULTS: &[(&str, &str)] =
     &[("admin.restore.enabled", "false"), ("admin.snapshot.enabled", "false")];
 
