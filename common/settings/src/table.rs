@@ -296,7 +296,7 @@ pub(crate) const TABLE: &[(Topic, &[Key])] = &[
         flag("admin.forceHttps").or("false").protects(),
         number("admin.idleTimeout", 1, HOUR).or("30000"),
         flag("admin.needClientAuth").or("false").protects(),
-        flag("admin.portUnification").or("false"),
+        flag("admin.portUnification").or_computed("`true` if the member [has a key store](server.md#tls-on-the-admin-port)"),
         number("admin.rateLimiterIntervalInMS", 0, INT).or("300000").spec(Within(0, BILLION)),
         flag("admin.restore.enabled").or_computed("on, for callers whom the ACL of each znode allows it. With `admin.actsTokenFile`, [only the token counts](../concepts/backups.md#admin-commands-in-pods)"),
         one_of("admin.restore.sessions", &["end", "keep"]).or("end")

@@ -34,6 +34,7 @@ use super::settings::{AdminConfig, ClientPortConfig, Config, NetConfig, StorageC
 use super::source::{Diagnostic, Settings, read_text};
 use super::throttle::read_throttle;
 use super::tls::{admin_lacks_store, read_protection};
+use super::tls_side::Side;
 use super::{follow, members, written_list};
 
 /// `electionPortBindRetry` unless it is set.
@@ -248,8 +249,9 @@ fn build(settings: &mut Settings, sources: &Sources, initial_text: String) -> Op
     let (init_limit, sync_limit) = read_init_and_sync_limits(settings, distributed);
     let net = read_net(settings, tick_ms, init_limit);
 
-    let tls = settings.tls_sides(secure_address.is_some());
+    let mut tls = settings.tls_sides(secure_address.is_some());
     let protection = read_protection(settings, secure_address, distributed);
+    tls.quorum |= protection.admin_offer.as_ref().is_some_and(|offer| offer.side == Side::Quorum);
     settings.warn_of_unused_tls_keys(tls, protection.client_after_reconfig.is_some());
     sources.warn_of_tls_flags(settings, tls);
     check_client_ports(settings, client.address.as_ref(), protection.secure_client_port.as_ref());

@@ -43,6 +43,8 @@ pub struct Protection {
     pub admin: Option<TlsConfig>,
     /// The admin port accepts HTTP too.
     pub admin_unified: bool,
+    /// Neither key is set, and the member has a key store. So its admin port offers HTTPS beside HTTP, if the store can be used.
+    pub admin_offer: Option<TlsConfig>,
 }
 
 /// Reads which ports use TLS, and the settings of those that do. `distributed` is false for a standalone server, which has no quorum ports.
@@ -64,20 +66,27 @@ pub(super) fn read_protection(
     let quorum_unified = settings.flag("portUnification");
     let quorum = (distributed && (quorum_dials || quorum_unified)).then(|| read(settings, Side::Quorum));
 
-    let (https, admin_unified) = (settings.flag("admin.forceHttps"), settings.flag("admin.portUnification"));
+    let https = settings.flag("admin.forceHttps");
+    let unification = settings.flag_if_set("admin.portUnification");
+    let admin_unified = unification == Some(true);
     let admin = read_admin_tls(settings, https || admin_unified);
+
+    let client = client.flatten();
+    let is_decided = https || unification.is_some();
+    let admin_offer = if is_decided { None } else { read_admin_offer(settings, client.as_ref()) };
 
     Protection {
         secure_client_port,
         client_unified,
         client_forced,
-        client: client.flatten(),
+        client,
         client_after_reconfig,
         quorum_dials,
         quorum_unified,
         quorum: quorum.flatten(),
         admin,
         admin_unified: admin_unified && !https,
+        admin_offer,
     }
 }
 
@@ -85,6 +94,29 @@ pub(super) fn read_protection(
 fn read_admin_tls(settings: &mut Settings, uses_tls: bool) -> Option<TlsConfig> {
     let of_members =
         if uses_tls && !admin_lacks_store(settings) { read(settings, Side::Quorum) } else { None };
+    for_admin_port(settings, of_members)
+}
+
+/// The TLS that the admin port offers unasked, so that the token need not travel in the clear. No key asks for it, so a
+/// mistake in the stores is no error.
+fn read_admin_offer(settings: &mut Settings, of_clients: Option<&TlsConfig>) -> Option<TlsConfig> {
+    if !settings.flag("admin.enableServer") {
+        return None;
+    }
+
+    // The CAs for clients sign for more than members, so there only the name shows that a command has reached one.
+    let of_clients = of_clients.map(|tls| TlsConfig { verify_servers: true, ..tls.clone() });
+    let has_own_store = settings.raw("ssl.quorum.keyStore.location").is_some();
+    let of_members = if has_own_store { read_if_complete(settings, Side::Quorum) } else { None };
+    let stores = of_members.or(of_clients);
+
+    // A caller without TLS may wait as long before its first byte as on a port without a key store.
+    let detection_limit = Duration::from_millis(settings.number("admin.idleTimeout").unsigned_abs());
+    Some(TlsConfig { detection_limit, ..for_admin_port(settings, stores)? })
+}
+
+/// Adapts the settings of another port to the callers of the admin port.
+fn for_admin_port(settings: &mut Settings, other: Option<TlsConfig>) -> Option<TlsConfig> {
     let client_auth = if settings.flag("admin.needClientAuth") { ClientAuth::Need } else { ClientAuth::None };
 
     // Its callers are not members, so the checks for members do not apply. Upstream's admin port also ignores
@@ -95,14 +127,15 @@ fn read_admin_tls(settings: &mut Settings, uses_tls: bool) -> Option<TlsConfig> 
         revocation: RevocationCheck::None,
         client_key_store: None,
         server_trust_store: None,
-        ..of_members?
+        ..other?
     })
 }
 
 /// True if the admin port should use TLS and has no key. As upstream, the server then runs without that port.
 pub(super) fn admin_lacks_store(settings: &mut Settings) -> bool {
     const STORE: &str = "ssl.quorum.keyStore.location";
-    let asked = ["admin.forceHttps", "admin.portUnification"].into_iter().find(|key| settings.flag(key));
+    let asked =
+        ["admin.forceHttps", "admin.portUnification"].into_iter().find(|key| settings.flag_or(key, false));
     let Some(key) = asked.filter(|_| settings.raw(STORE).is_none()) else { return false };
     settings.warn(settings.place(key), format!("{key}=true needs {STORE}: the admin port stays closed"));
     true

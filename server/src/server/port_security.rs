@@ -22,6 +22,8 @@ pub(super) struct PortSecurity {
     pub(super) secure_client: Option<Acceptor>,
     pub(super) members: MemberTransport,
     pub(super) admin: Acceptor,
+    /// It has the certificate of another port, so it is not in `tls`: one expiry would raise two alerts.
+    admin_offer: Option<Arc<Tls>>,
     metrics: Option<Arc<Tls>>,
     /// `None`: clients cannot log in with SASL.
     pub(super) login: Option<SaslLogin>,
@@ -45,11 +47,19 @@ impl PortSecurity {
             quorum_unified,
             admin,
             admin_unified,
+            admin_offer,
             ..
         } = config.protection.clone();
         let load = |side: Option<TlsConfig>| side.map(Tls::load).transpose();
         let (client, quorum, admin) = (load(client)?, load(quorum)?, load(admin)?);
-        let client = client.or_else(|| load_unused(client_after_reconfig?));
+        let client = client.or_else(|| {
+            load_optional(
+                client_after_reconfig?,
+                "a reconfig cannot open a secure client port on this server",
+            )
+        });
+        let admin_offer =
+            admin_offer.and_then(|offer| load_optional(offer, "the admin port cannot offer TLS"));
         let metrics = load(config.metrics.as_ref().and_then(|metrics| metrics.tls.clone()))?;
         let clients = config.sasl.clients.as_ref();
         Ok(Self {
@@ -63,7 +73,10 @@ impl PortSecurity {
                 },
                 login: config.sasl.quorum.as_ref().map(MemberLogin::load).transpose()?,
             },
-            admin: acceptor(admin.clone(), admin_unified),
+            admin: admin_offer
+                .clone()
+                .map_or_else(|| acceptor(admin.clone(), admin_unified), Acceptor::PlainOrTls),
+            admin_offer,
             login: clients.map(|clients| SaslLogin::load(clients, Service::Client)).transpose()?,
             metrics: metrics.clone(),
             tls: [("client", client), ("quorum", quorum), ("admin", admin), ("metrics", metrics)]
@@ -86,19 +99,16 @@ impl PortSecurity {
                 tokio::spawn(tls.clone().follow_files());
             }
         }
+
+        if let Some(offer) = self.admin_offer.clone().filter(|offer| offer.config.reload) {
+            tokio::spawn(offer.follow_files());
+        }
     }
 }
 
-/// Loads certificates that no port uses yet, so a failure does not stop the start.
-fn load_unused(config: TlsConfig) -> Option<Arc<Tls>> {
-    Tls::load(config)
-        .inspect_err(|failure| {
-            warn!(
-                error = format!("{failure:#}"),
-                "a reconfig cannot open a secure client port on this server"
-            );
-        })
-        .ok()
+/// Loads certificates that no port depends on, so a failure does not stop the start. It is logged with its `consequence`.
+fn load_optional(config: TlsConfig, consequence: &str) -> Option<Arc<Tls>> {
+    Tls::load(config).inspect_err(|failure| warn!(error = format!("{failure:#}"), "{consequence}")).ok()
 }
 
 fn acceptor(tls: Option<Arc<Tls>>, plain_too: bool) -> Acceptor {

@@ -1,8 +1,11 @@
 //! Connects the commands for incidents to an ensemble without Kubernetes.
 
+mod admin_ports;
+
 use std::io::{ErrorKind, Read as _, Write as _};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,13 +21,11 @@ use zk_member_api::insight::{InsightJob, Question, Reply, SOCKET_WORD, Unanswere
 use zk_store::FileDisk;
 use zk_text::Plain;
 
+use self::admin_ports::AdminPorts;
 use crate::admin_actions::socket::with_socket_path;
 use crate::cli::{Exit, MembersArgs};
 use crate::config::{self, Config, Sources};
-use crate::net::dial::MemberDialer;
-use crate::tls::Tls;
 
-const CONNECT_LIMIT: Duration = Duration::from_secs(3);
 const SOCKET_LIMIT: Duration = Duration::from_secs(60);
 
 /// Runs the command, and prints its result or its error.
@@ -84,14 +85,11 @@ fn ensemble(command: &Incident<MembersArgs>) -> anyhow::Result<Ensemble> {
         token.is_some() || args.members.is_empty() || reads_files || !command.needs_token(),
         "this command needs the token of admin.actsTokenFile: name that file with --token-file"
     );
-    let tls =
-        config.as_ref().and_then(|config| config.protection.admin.clone()).map(Tls::load).transpose()?;
+
+    let ports = Rc::new(AdminPorts::new(args, config.as_ref(), token, command.needs_token())?);
     let remote = |name, id, address: HostPort| {
-        let (dialer, token) = (MemberDialer { keep_alive: false, tls: tls.clone() }, token.clone());
-        Member::new(name, id, async move |question| {
-            let stream = dialer.connect(std::slice::from_ref(&address), CONNECT_LIMIT).await?;
-            zk_incident::post(stream, &address.to_string(), token.as_deref(), question).await
-        })
+        let ports = ports.clone();
+        Member::new(name, id, async move |question| ports.ask(&address, question).await)
     };
     let mut members: Vec<Member> =
         args.members.iter().map(|address| remote(address.to_string(), None, address.clone())).collect();
@@ -128,14 +126,16 @@ fn ensemble(command: &Incident<MembersArgs>) -> anyhow::Result<Ensemble> {
 /// The flags that lead to the same ensemble.
 fn flags(args: &MembersArgs) -> Vec<String> {
     let members: Vec<String> = args.members.iter().map(ToString::to_string).collect();
-    let files = [("--config", &args.config), ("--token-file", &args.token_file)];
+    let files =
+        [("--config", &args.config), ("--token-file", &args.token_file), ("--ca-file", &args.ca_file)];
     let files = files
         .into_iter()
         .filter_map(|(flag, file)| Some((flag, file.as_ref()?)))
         .chain(args.from.iter().map(|dir| ("--from", dir)));
     let listed = (!members.is_empty()).then(|| ("--members", members.join(",")));
     let all = listed.into_iter().chain(files.map(|(flag, file)| (flag, file.display().to_string())));
-    all.flat_map(|(flag, value)| [flag.to_owned(), value]).collect()
+    let switch = args.allow_plaintext_token.then(|| "--allow-plaintext-token".to_owned());
+    all.flat_map(|(flag, value)| [flag.to_owned(), value]).chain(switch).collect()
 }
 
 pub(crate) fn over_socket(dir: &Path, question: &[u8], limit: Duration) -> anyhow::Result<Bytes> {
