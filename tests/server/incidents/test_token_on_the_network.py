@@ -97,3 +97,16 @@ def test_a_key_store_that_no_key_asks_for_cannot_stop_the_start(start: Start, tm
     member = start({"ssl.quorum.keyStore.location": absent, "ssl.quorum.trustStore.location": absent})
     assert "the admin port cannot offer TLS" in member.log.read_text()
     assert ask(member, "du", "--config", "zoo.cfg", host="127.0.0.1") == ""
+
+
+def test_a_plain_port_on_loopback_opens_no_path_to_other_hosts(start: Start, tmp_path: Path) -> None:
+    """Clients on other hosts need a certificate here, so the name of each znode is protected from them."""
+    member = start(stores(Authority(tmp_path), "ssl") | {"secureClientPort": "2281"})
+    inside = ["nsenter", f"--net=/proc/{member.pid}/ns/net"]
+    subprocess.run([*inside, Path(server_binary()).with_name("zk-cli"), "-server", member.address, "create", "/tenant"], check=True, timeout=60)
+
+    def shows_path(host: str) -> bool:
+        return b"tenant" in subprocess.check_output([*inside, "curl", "--silent", "--fail", "--noproxy", "*", f"{host}:8080/metrics"], timeout=60)
+
+    wait_until(lambda: shows_path("127.0.0.1"), 30, "the metrics name the znode")
+    assert not shows_path(OTHER_HOST)
