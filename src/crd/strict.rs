@@ -27,8 +27,8 @@ pub struct Violation {
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
     /// The text is not YAML, or does not contain exactly one document.
-    #[error("not a YAML document: {0}")]
-    Yaml(#[from] serde_yaml::Error),
+    #[error("not a YAML document: {}", .0.render_with_formatter(&serde_yaml::UserMessageFormatter))]
+    Yaml(serde_yaml::Error),
     /// The text describes another kind of resource.
     #[error("apiVersion and kind must be zkensemble.dev/v1alpha1 and ZkEnsemble, are {0}")]
     OtherKind(String),
@@ -44,7 +44,7 @@ pub enum ReadError {
 /// All errors of the resource, each with the path of its field.
 pub fn read(text: &str) -> Result<ZkEnsemble, ReadError> {
     // The YAML parser refuses a duplicate key. The JSON types would keep the last value.
-    let mut value = document(text)?;
+    let mut value = document(text).map_err(ReadError::Yaml)?;
     let kind = format!("{} and {}", value["apiVersion"], value["kind"]);
     if kind != r#""zkensemble.dev/v1alpha1" and "ZkEnsemble""# {
         return Err(ReadError::OtherKind(kind));

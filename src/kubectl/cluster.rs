@@ -149,7 +149,8 @@ pub(super) fn explained(error: kube::Error) -> anyhow::Error {
     let answer = anyhow!("{}", status.message);
     let hint = match status.code {
         401 => "the cluster does not accept your credentials: authenticate again",
-        403 => {
+        // Admission policies and quotas deny with the same code. Only the authorizer names the user.
+        403 if status.message.contains("forbidden: User ") => {
             "you lack an RBAC permission: the role `edit` of the namespace has the permissions for ensembles"
         }
         404 => {
@@ -178,6 +179,22 @@ mod tests {
         assert_eq!(
             format!("{error:#}"),
             "the cluster does not know ZkEnsemble: install the operator's chart, or apply crds/zkensembles.yaml: 404 page not found"
+        );
+    }
+
+    /// Fault: the denial of an admission policy was blamed on RBAC.
+    #[test]
+    fn only_the_authorizers_refusal_is_a_missing_permission() {
+        let advice = |message: &str| {
+            let status =
+                serde_json::from_value(serde_json::json!({ "code": 403, "message": message })).unwrap();
+            super::explained(kube::Error::Api(status)).to_string()
+        };
+
+        assert!(advice(r#"pods is forbidden: User "ann" cannot list resource "pods""#).contains("RBAC"));
+        assert_eq!(
+            advice("pods is forbidden: ValidatingAdmissionPolicy 'freeze' denied request"),
+            "the API server refused"
         );
     }
 }

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::iter::Peekable;
 use std::str::CharIndices;
 
-use zk_text::file::is_garbled;
+use zk_text::file::{GARBLED, is_garbled};
 
 /// One login module of a section, with its options.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -91,14 +91,6 @@ impl Tokens<'_> {
             self.expect("=", "an option is key=value, and the last one ends with a semicolon")?;
             let value = self.some()?;
             let value = expand(&value, self.properties).map_err(|fault| (self.line, fault))?;
-
-            // A garbled user or password would lock its client out without a sign.
-            if is_garbled(&key) || is_garbled(&value) {
-                return Err((
-                    self.line,
-                    "an option has a byte that is no text in UTF-8: save the file as UTF-8",
-                ));
-            }
             options.insert(key, value);
         }
     }
@@ -111,7 +103,16 @@ impl Tokens<'_> {
         if self.some()? == token { Ok(()) } else { Err((self.line, otherwise)) }
     }
 
+    /// A garbled user or password would lock its client out without a sign. Comments yield no token, so they may be garbled.
     fn next(&mut self) -> Result<Option<String>, (usize, &'static str)> {
+        let token = self.read_token()?;
+        if token.as_deref().is_some_and(is_garbled) {
+            return Err((self.line, GARBLED));
+        }
+        Ok(token)
+    }
+
+    fn read_token(&mut self) -> Result<Option<String>, (usize, &'static str)> {
         self.skip_blanks()?;
         let Some(first) = self.rest.chars().next() else { return Ok(None) };
         if let Some(quoted) = self.rest.strip_prefix('"') {
@@ -197,6 +198,12 @@ fn escaped(chars: &mut Peekable<CharIndices<'_>>) -> Option<char> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Fault: the message said that the file ends within a section.
+    #[test]
+    fn a_final_ctrl_z_is_named() {
+        assert_eq!(parse("Server { M required; };\n\x1a", &BTreeMap::new()).err(), Some((2, GARBLED)));
+    }
 
     #[test]
     fn sections_modules_options_and_comments_are_read() {

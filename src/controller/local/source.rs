@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
-use zk_crd::strict::ReadError;
+use zk_crd::strict::{ReadError, Violation};
 use zk_crd::{ZkEnsemble, strict};
 use zk_text::file::{GARBLED, is_garbled};
 
@@ -42,13 +42,21 @@ fn read(text: &str, old: Option<&ZkEnsemble>) -> anyhow::Result<ZkEnsemble> {
     anyhow::ensure!(violations.is_empty(), ReadError::Invalid(violations));
 
     let spec = &ensemble.spec;
-    for (field, set) in [
-        ("backup", spec.backup.is_some()),
-        ("bootstrap", spec.bootstrap.is_some()),
-        ("secretSessionPasswords", spec.secret_session_passwords),
-    ] {
-        anyhow::ensure!(!set, "spec.{field}: works only on Kubernetes: remove it for local mode");
-    }
+    let only_on_kubernetes = [
+        ("spec.backup", spec.backup.is_some()),
+        ("spec.bootstrap", spec.bootstrap.is_some()),
+        ("spec.secretSessionPasswords", spec.secret_session_passwords),
+    ];
+    let refusal = |field: &str| Violation {
+        field: field.to_owned(),
+        message: "works only on Kubernetes: remove it for local mode".to_owned(),
+    };
+    let refused: Vec<Violation> = only_on_kubernetes
+        .into_iter()
+        .filter(|(_, is_set)| *is_set)
+        .map(|(field, _)| refusal(field))
+        .collect();
+    anyhow::ensure!(refused.is_empty(), ReadError::Invalid(refused));
     Ok(ensemble)
 }
 

@@ -19,7 +19,7 @@ fn of_spec(spec: &str) -> String {
 #[test]
 fn a_key_that_is_there_twice_is_refused() {
     let text = of_spec("replicas: 3\n  replicas: 5");
-    assert!(text.contains("duplicate") && text.contains("replicas"), "{text}");
+    assert!(text.contains("duplicate") && text.contains("replicas") && !text.contains("Policy"), "{text}");
     let text = of_spec("config:\n    tickTime: \"500\"\n    tickTime: \"600\"");
     assert!(text.contains("duplicate") && text.contains("tickTime"), "{text}");
     let text = refusal("metadata: { name: zoo }\nspec: {}\nspec: { replicas: 1 }\n");

@@ -54,7 +54,7 @@ fn a_comment_in_latin_1_is_harmless_and_a_value_is_refused_with_its_line() {
         assert_eq!(written_value(&sources, "dataLogDir").map_err(|faults| files.texts(faults)), Err(errors));
     }
     let errors = read(b"", b"f\xfcr").expect_err("a garbled password");
-    assert!(errors[0].contains("jaas.conf:3: an option has a byte"), "{errors:?}");
+    assert!(errors[0].contains("jaas.conf:3: has a byte"), "{errors:?}");
 }
 
 /// 0.4.0 derives passwords from each of these files. With any other secret, this member would end the sessions of its clients.
