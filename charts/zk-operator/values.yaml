@@ -91,7 +91,7 @@ metrics:
   # The port on which the operator serves its metrics, its probes and the status page.
   port: 8080
   # Requires a Kubernetes token for /metrics and the status page. The token's user must be allowed to `get` those paths. To check tokens,
-  # the operator gets a ClusterRole, even if you set `watchNamespaces`.
+  # the operator gets a ClusterRole, even if you set `watchNamespaces`. Without this, only `kubectl port-forward` reaches the page.
   authentication: false
   # A ServiceMonitor that scrapes the operator.
   serviceMonitor:

@@ -13,7 +13,8 @@ pub struct RunArgs {
     /// Manage only the ensembles of this namespace. Can be repeated [default: all namespaces].
     #[arg(long = "namespace", value_name = "NAME", env = "WATCH_NAMESPACE", value_delimiter = ',')]
     pub namespaces: Vec<String>,
-    /// Address of /live, /ready, /metrics and the status page.
+    /// Address of /live, /ready, /metrics and the status page. Without --admin-authentication, the page answers only on a
+    /// loopback address.
     #[arg(long, value_name = "ADDRESS:PORT", default_value = "[::]:8080")]
     pub admin_address: String,
     /// Show /metrics and the status page only to users who may `get` these paths. The bearer token of a request
