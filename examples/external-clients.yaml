@@ -13,6 +13,9 @@ spec:
       annotations:
         # {memberId} stands for the id of the member: 1, 2 and 3.
         external-dns.alpha.kubernetes.io/hostname: external-{memberId}.example.com
+        # On EKS, this keeps the load balancers off the internet. With the AWS Load Balancer Controller, also name its class.
+        # service.beta.kubernetes.io/aws-load-balancer-scheme: internal
+      # loadBalancerClass: service.k8s.aws/nlb
       # Networks that clients connect from. Without it, everyone who reaches the load balancer can connect.
       loadBalancerSourceRanges:
         - 203.0.113.0/24

@@ -62,6 +62,60 @@ def test_curator_outside_of_the_cluster_keeps_its_session_through_a_restart(oper
             holder.kill()
 
 
+def test_a_service_that_becomes_a_load_balancer_is_created_anew_with_its_addresses(operator, namespace):
+    """Fault: the webhook that makes a load balancer internal on EKS sees only new Services, so the balancer faced the internet."""
+
+    def services():
+        return {name: service for name, service in namespace.list("services").items() if name != "zoo-headless"}
+
+    def addresses():
+        return {name: (service["spec"]["clusterIP"], service["spec"]["ports"][0]["nodePort"]) for name, service in services().items()}
+
+    def wait_new(before):
+        def are_new():
+            now = services()
+            return now.keys() == before.keys() and all(now[name]["metadata"]["uid"] != before[name]["metadata"]["uid"] for name in now)
+
+        wait_until(are_new, 60, "each Service is new", pause_s=0.5)
+        assert {service["spec"]["type"] for service in services().values()} == {"LoadBalancer"}
+
+    def both(**settings):
+        return settings | {"perMember": settings}
+
+    zoo = ZkEnsemble(namespace, replicas=1, service=both(type="NodePort")).apply().wait_rolled_out()
+    before, first_addresses = services(), addresses()
+    with client(zoo.address()) as zk:
+        zk.create("/lock", ephemeral=True)
+
+        # A Service stays while its successor would be refused.
+        namespace.apply({"apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": "none"}, "spec": {"hard": {"services.loadbalancers": "0"}}})
+        wait_until(lambda: "hard" in namespace.get("resourcequota", "none").get("status", {}), 30, "the quota is in force", pause_s=0.5)
+        zoo.apply(service=both(type="LoadBalancer"))
+        wait_until(lambda: "exceeded quota" in zoo.status().get("refusal", ""), 60, "the status names the quota", pause_s=0.5)
+        assert services() == before
+
+        namespace.kubectl("delete", "resourcequota", "none")
+        wait_new(before)
+        assert addresses() == first_addresses
+
+        # The finalizer stands for a cloud's controller that still has to remove the public balancer.
+        public = services()
+        namespace.kubectl("patch", "service", "zoo", "--type=merge", "-p", '{"metadata": {"finalizers": ["example.com/balancer"]}}')
+        zoo.apply(service=both(annotations={"service.beta.kubernetes.io/aws-load-balancer-scheme": "internal"}))
+        wait_until(lambda: "example.com/balancer" in zoo.status().get("refusal", ""), 60, "the status names the finalizer", pause_s=0.5)
+        assert services()["zoo"]["spec"]["type"] == "NodePort"
+        namespace.kubectl("patch", "service", "zoo", "--type=merge", "-p", '{"metadata": {"finalizers": null}}')
+        wait_new(public)
+        assert all(one["metadata"]["annotations"]["service.beta.kubernetes.io/aws-load-balancer-internal"] == "true" for one in services().values())
+
+        # A later change is applied in place.
+        internal = namespace.uids("services")
+        zoo.apply(service=both(labels={"team": "a"}))
+        wait_until(lambda: all("team" in one["metadata"]["labels"] for one in services().values()), 60, "the label", pause_s=0.5)
+        assert (namespace.uids("services"), addresses()) == (internal, first_addresses)
+        assert zk.exists("/lock").ephemeralOwner == zk.client_id[0]
+
+
 def test_a_service_that_is_refused_holds_nothing_else_up(operator, namespace):
     """Risk: members that are not started or replaced because a quota allows no further Service."""
     quota = {"apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": "ports"}, "spec": {"hard": {"services.nodeports": "1"}}}

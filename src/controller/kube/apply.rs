@@ -19,7 +19,7 @@ use kube::api::{
 use kube::{Client, Resource as _};
 use serde::de::DeserializeOwned;
 use zk_plan::CertificateFault;
-use zk_plan::template::objects::{MANAGER, Manifest, ObjectKind};
+use zk_plan::template::objects::{BalancerStep, MANAGER, Manifest, ObjectKind};
 
 use super::Error;
 use super::name_locks::NameLocks;
@@ -123,10 +123,16 @@ impl Applier {
             self.check_free(manifest.kind, &manifest.name).await?;
         }
 
+        let mut balancer = None;
+        if BalancerStep::is_needed(manifest) {
+            balancer = Some(self.prepare_balancer(manifest).await?);
+        }
+        let body = &balancer.as_ref().unwrap_or(manifest).body;
+
         // `force` overrides users who edited fields that belong to the operator.
         let params = PatchParams::apply(MANAGER).force().validation_strict();
         let api = self.api(manifest.kind);
-        let object = api.patch(&manifest.name, &params, &Patch::Apply(&manifest.body)).await?;
+        let object = api.patch(&manifest.name, &params, &Patch::Apply(body)).await?;
         drop(name_lock);
 
         applied

@@ -27,6 +27,7 @@ mod evict;
 mod fake;
 mod invalid;
 pub mod lease;
+mod load_balancers;
 mod lost_pods;
 mod member_tls;
 mod name_locks;

@@ -94,7 +94,11 @@ impl Applier {
 impl Error {
     /// Whether the ensemble can continue with its present members.
     pub(super) fn spares_members(&self) -> bool {
-        matches!(self, Self::NameTaken(taken) if taken.begun && taken.for_observers)
+        match self {
+            Self::NameTaken(taken) => taken.begun && taken.for_observers,
+            Self::BalancerWaits { .. } => true,
+            _ => false,
+        }
     }
 }
 

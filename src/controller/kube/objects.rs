@@ -6,7 +6,7 @@
 //!
 //! The order is Secrets and Certificates, then the settings and the other shared objects, then the StatefulSets, and then the
 //! members' own Services. Deletions affect only objects that the resource owns. They come last, except that of a StatefulSet whose
-//! claim templates have to change.
+//! claim templates have to change, and that of a Service which becomes a load balancer.
 //!
 //! The planner (`zk-plan`) decides what the ensemble needs, from an observation of its objects and members. The objects in it
 //! come from the cache of the watches, or from the API server if the observation is fresh.
@@ -144,7 +144,7 @@ impl StepContext<'_> {
             held_revisions.insert(revision);
         }
 
-        let mut name_conflict = None;
+        let mut refusal = None;
         for manifest in &manifests {
             let result = if manifest.kind == POD_MONITOR {
                 self.apply_monitor(manifest, observation).await
@@ -153,7 +153,7 @@ impl StepContext<'_> {
             };
             match result {
                 Ok(()) => {}
-                Err(error) if error.spares_members() => name_conflict = Some(error),
+                Err(error) if error.spares_members() => refusal = Some(error),
                 Err(error) => return Err(error),
             }
         }
@@ -164,7 +164,7 @@ impl StepContext<'_> {
 
         self.remove_unwanted(&manifests, observation).await?;
         self.prune_settings(plan, observation, held_revisions).await?;
-        Ok(name_conflict.or(service_refusal))
+        Ok(refusal.or(service_refusal))
     }
 
     /// Checks that the ensemble can get every name it needs before it creates the first object. It cannot run with only

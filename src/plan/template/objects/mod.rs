@@ -13,6 +13,7 @@ mod desired_state;
 mod disruption_budget;
 mod generated_secrets;
 mod labels;
+mod load_balancer;
 mod network_policy;
 mod normal_form;
 mod ownerless;
@@ -36,6 +37,7 @@ pub use self::generated_secrets::{session_secret, token_secret, token_secret_nam
 pub use self::labels::{
     Component, INSTANCE, MANAGED_BY, MANAGER, OWNER_UID, member_of_pod, selector_text, stateful_set_name,
 };
+pub use self::load_balancer::BalancerStep;
 pub use self::normal_form::normal_form;
 pub use self::ownerless::{has_labels_of, was_made_for};
 pub use self::pod::{CONTAINER, REVISION, admin_secret, grace_seconds, revision_of_pod};
