@@ -53,10 +53,11 @@ spec:
     alsoAccept: [ZkNode]
   secretSessionPasswords: true
   networkPolicy:
-    enabled: true
+    # With a mode, the operator writes its policies also in a namespace that has others.
+    mode: Strict
     egress: true
     clients:
-      # Only pods of this namespace that have this label may connect as clients.
+      # Only pods of this namespace that have this label may connect as clients, beside those of spec.tenants.
       - podSelector:
           matchLabels:
             zookeeper-client: production

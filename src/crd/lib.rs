@@ -57,10 +57,10 @@ pub use spec::{
 };
 pub use status::{
     ConfigurationStatus, ElectionStatus, FileSystemStatus, HandoverStatus, LastCommit, LastRepair, LostPod,
-    LostWrites, MemberStatus, NextCommand, Problem, RESTORING, RequestState, RequestStatus, RolloutStatus,
-    StorageClassesStatus, VolumesStatus, VoteBound, ZkEnsembleStatus,
+    LostWrites, MemberStatus, NetworkPolicyStatus, NextCommand, Problem, RESTORING, RequestState,
+    RequestStatus, RolloutStatus, StorageClassesStatus, VolumesStatus, VoteBound, ZkEnsembleStatus,
 };
-pub use surroundings::{DisruptionBudgetSpec, MetricsSpec, NetworkPolicySpec, Tenant};
+pub use surroundings::{DisruptionBudgetSpec, MetricsSpec, NetworkPolicyMode, NetworkPolicySpec, Tenant};
 pub use words::{MemberState, Phase, RequestKind, Word};
 
 /// Prefix of a `spec.image` that names a zk-server binary on this machine. Only for local mode.

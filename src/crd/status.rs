@@ -30,6 +30,16 @@ pub struct ZkEnsembleStatus {
     /// The command that you need to run next. It is absent while the operator can go on alone.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub next_command: Option<NextCommand>,
+    /// What is not protected, such as `clients without authentication`. The operator cannot tell whether the cluster enforces its
+    /// NetworkPolicy, or what further policies admit.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub open: Vec<String>,
+    /// The command that closes the client ports, if they are open and `spec.networkPolicy.mode` is not set.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub close_command: Option<NextCommand>,
+    /// Internal to the operator: what decides about the NetworkPolicy while `spec.networkPolicy.mode` is not set.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub network_policy: Option<NetworkPolicyStatus>,
     /// The last fault in a member's data that was repaired.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_repair: Option<LastRepair>,
@@ -247,6 +257,16 @@ pub struct NextCommand {
     pub purpose: String,
     /// The whole command line.
     pub command: String,
+}
+
+/// What decides about the NetworkPolicy while the spec names no mode.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[serde(rename_all = "camelCase", default)]
+pub struct NetworkPolicyStatus {
+    /// Whether the ensemble has run with client ports that were open by default, so that it may have clients anywhere.
+    pub open_by_default: bool,
+    /// Whether the operator has written the policy. It then keeps it, even if another policy selects the members.
+    pub written: bool,
 }
 
 /// The storage classes that the operator last saw in the spec.

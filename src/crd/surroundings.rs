@@ -22,22 +22,42 @@ pub struct DisruptionBudgetSpec {
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(default)]
 pub struct NetworkPolicySpec {
-    /// Whether to create a NetworkPolicy. With it, only members can connect to the quorum and election ports.
-    pub enabled: bool,
-    /// The pods and networks that may connect as clients. If the list is empty, all may connect.
+    /// What the NetworkPolicy closes. With `Strict`, only members reach the quorum and election ports, and only `clients` and
+    /// tenants reach the client ports. `QuorumOnly` closes only the quorum and election ports, and `Disabled` writes no policy. The
+    /// default is `Strict`, and `QuorumOnly` for an ensemble that an operator up to 0.4.0 has run. Without this field, the operator
+    /// writes no policy if another one already selects the members.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub mode: Option<NetworkPolicyMode>,
+    /// Use `mode` instead, which overrides this field. False means `QuorumOnly`. True means `Strict`, but a list in `clients` then
+    /// has to include the tenants, and without a list, an ensemble that an operator up to 0.4.0 has run admits all clients.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub enabled: Option<bool>,
+    /// The pods and networks that may connect as clients in the mode `Strict`, beside the namespaces in `spec.tenants`. The default
+    /// is the pods of the ensemble's namespace, or any address if `spec.service` exposes the ensemble.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "terse::<Vec<NetworkPolicyPeer>>")]
     pub clients: Vec<NetworkPolicyPeer>,
-    /// Whether the NetworkPolicies also cover the connections that members and backup agents open. Set it if the namespace denies
-    /// egress by default. Members may then reach only each other, DNS and the old ensemble of a migration.
+    /// Whether the NetworkPolicies also cover the connections that members and backup agents open. Set it, together with `mode`, if
+    /// the namespace denies egress by default. Members may then reach only each other, DNS and the old ensemble of a migration.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub egress: bool,
+}
+
+/// What the NetworkPolicy closes.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NetworkPolicyMode {
+    /// All ports but the admin port.
+    Strict,
+    /// The quorum and election ports.
+    QuorumOnly,
+    /// Nothing.
+    Disabled,
 }
 
 /// Another namespace whose ZkNodes may use the ensemble.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 pub struct Tenant {
-    /// The namespace whose ZkNodes may use this ensemble.
+    /// The namespace whose ZkNodes may use this ensemble. The NetworkPolicy admits its pods as clients.
     #[schemars(length(max = 63), regex(pattern = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?$"))]
     pub namespace: String,
     /// The ZkNodes of that namespace may have this path, or paths below it. They can take over and delete all data there. `/`

@@ -84,13 +84,13 @@ impl ClientHosts {
 
 /// Whether clients can reach the member by the name of its Service.
 fn is_service_usable(ensemble: &ZkEnsemble, observed: &Observed, id: MemberId) -> bool {
-    observed.member_services.existing.contains(&id)
+    observed.network.member_services.existing.contains(&id)
         && is_certified(ensemble, observed, &service_host(ensemble, id))
 }
 
 /// Whether a client that connects to `host` accepts the members' certificate, if they have one.
 fn is_certified(ensemble: &ZkEnsemble, observed: &Observed, host: &str) -> bool {
-    let names = &observed.member_services.certificate_names;
+    let names = &observed.network.member_services.certificate_names;
     client_tls(ensemble).is_none() || names.iter().any(|name| covers(name, host))
 }
 
@@ -120,8 +120,12 @@ mod tests {
         let ensemble: ZkEnsemble = serde_json::from_value(resource).expect("a resource");
         let mut observed =
             Observed::new(Layout::Cluster { namespace: "n".into(), domain: "cluster.local".into() });
-        observed.member_services.existing.extend(exists.then_some(MemberId(1)));
-        observed.member_services.certificate_names.extend(names.iter().map(|name| (*name).to_owned()));
+        observed.network.member_services.existing.extend(exists.then_some(MemberId(1)));
+        observed
+            .network
+            .member_services
+            .certificate_names
+            .extend(names.iter().map(|name| (*name).to_owned()));
         (ensemble, observed)
     }
 

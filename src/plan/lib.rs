@@ -31,6 +31,7 @@
 //! | a member's trouble | [outdated](MemberView::outdated), [orphan](EnsembleView::is_orphan), [stuck](MemberView::stuck), [lost, cut off](Loss) |
 //! | a member's data | [history, blank, suspected](MemberData), [unusable](MemberData::is_unusable), [divergent, undecided](Consistency), [kept history](zk_member_api::ServerStatus::kept_histories) |
 //! | what the operator does | [step](Step), [sub-reconciler](SubReconciler), [gate](GateClosed), [handover](Step::Resign), [resync](Step::Resync), [recovery](SubReconciler::Recovery), [agent](agent::AgentJob) |
+//! | who may connect | [default policy](Access::is_requested), [rival](Policies::find_rival) |
 //! | the ensemble's life | [begun](Observed::membership), [migration, old ensemble](OldEnsemble), [hibernation](Observed::hibernates), [on hold](TooOld), [hints](PlannerMemory::hints) |
 
 // The unit tests reuse the generic code that the library has compiled.
@@ -76,7 +77,7 @@ pub use crate::observation::history::{Disk, History, NO_LEADER_GRACE_SECONDS};
 pub use crate::observation::loss::{Loss, out_of_service_command};
 pub use crate::observation::memory_limit::{MemoryRemedy, TooSmall};
 pub use crate::observation::observed::{
-    AdmissionRefusal, MemberServices, Node, NodeCapacity, Observed, ObservedMember, OldEnsemble,
+    AdmissionRefusal, MemberServices, Network, Node, NodeCapacity, Observed, ObservedMember, OldEnsemble,
     OldPodEnding, Process, UpgradeDelay, Volume, VolumeLimits,
 };
 pub use crate::observation::server_status::ServerStatus;
@@ -91,6 +92,7 @@ pub use crate::reconcilers::rollout_state::Rollout;
 use crate::reconcilers::{hibernation, nodes, priority, reload, resync, rollout, scaling, storage};
 pub use crate::revision::Revision;
 use crate::status::{AdapterFindings, StatusDraft};
+pub use crate::template::access::{Access, AccessLimit, Policies};
 pub use crate::template::certificates::{issuers, member_service};
 pub use crate::template::objects::{AwakeMembers, PendingRestarts};
 pub use crate::template::old_servers::old_pods;
@@ -111,6 +113,8 @@ pub struct Plan {
     pub template: Revision,
     /// The settings that members reload. Adapters write them into the `zoo.cfg` of `objects.revision`, also for members that run.
     pub settings: Reloaded,
+    /// Who may connect to the members.
+    pub access: Access,
     /// The committed configuration. Adapters record it when it changes. It is needed when no member answers.
     pub membership: Membership,
     /// The names of the members.
@@ -275,12 +279,15 @@ fn plan_present_stage(ensemble: &Ensemble, observed: &Observed, now: Timestamp) 
         now,
     };
     let memory = status::remember(&context, &decision, &steps);
-    let draft = status::draft(&context, &decision, &memory);
+    let access =
+        Access::decide(ensemble, memory.network_policy.unwrap_or_default(), &observed.network.policies);
+    let draft = status::draft(&context, &decision, &memory, &access);
 
     Plan {
         objects,
         template: rollout::revision_for_missing(ensemble, &view, observed, now).clone(),
         settings: reload::settings(ensemble, &view),
+        access,
         awake: hibernation::awake(&context),
         is_on_hold: view.hold().is_some(),
         reconciler: decision.reconciler,

@@ -101,6 +101,6 @@ def test_sasl_admits_users_refuses_anonymous_clients_and_takes_a_new_password(re
     write("client.conf", credentials.replace("APP-PASSWORD", "second"))
     assert "sasl: app" in reader.follow("tasks/authentication.md", "Connect a client")
 
-    reader.run(block("tasks/security.md", "networkPolicy"))
-    wait_until(lambda: "zoo" in namespace.list("networkpolicies"), 60, "the NetworkPolicy", pause_s=0.5)
+    reader.run(block("tasks/security.md", "zookeeper-client"))
+    wait_until(lambda: "zookeeper-client" in str(namespace.get("networkpolicy", "zoo")["spec"]), 60, "the list of clients", pause_s=0.5)
     assert "zookeeper-client=zoo" in reader.run(block("tasks/security.md", "describe networkpolicy"))

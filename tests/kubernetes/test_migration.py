@@ -12,6 +12,7 @@ from zkharness.certificates import Authority
 from zkharness.clients import client
 from zkharness.kubernetes import secret, user_environment
 from zkharness.manual import block
+from zkharness.policies import enforced, this_machine
 from zkharness.resources import ZkEnsemble
 from zkharness.servers import PREVIOUS_JAVA, REPO, wait_until
 from zkharness.writers import assert_nothing_lost, wait_writes, writing
@@ -57,12 +58,18 @@ def test_the_example_follows_the_old_ensemble(operator, namespace):
     assert f"{NAME}-migration" not in namespace.list("networkpolicy")
 
 
+@pytest.fixture
+def enforced_policies(namespace):
+    with enforced(namespace):
+        yield
+
+
 @pytest.mark.timeout(900)
-def test_bitnami_moves_to_the_operator_and_back_without_a_lost_write(operator, namespace):
+def test_bitnami_moves_to_the_operator_and_back_without_a_lost_write(operator, namespace, enforced_policies):
     old = Bitnami(namespace, impl=PREVIOUS_JAVA)
     old.apply(old.servers()).wait_modes()
     with writing(old.address(), 1, "before") as before:
-        zoo = ZkEnsemble(namespace, config=CONFIG, bootstrap={"ensemble": {"servers": old.servers()[:2]}}).apply()
+        zoo = ZkEnsemble(namespace, config=CONFIG, networkPolicy={"clients": [this_machine()]}, bootstrap={"ensemble": {"servers": old.servers()[:2]}}).apply()
         zoo.wait_message("Progressing", "servers: the old ensemble also has the voter server.3: add its line")
         zoo.apply(bootstrap={"ensemble": {"servers": old.servers()}}).wait_message("Progressing", "move all clients to ", 180)
         wait_until(lambda: zoo.status()["rollout"]["updated"] == "3/3" and zoo.status()["readyReplicas"] == 3, 120, "all follow", pause_s=0.5)
@@ -120,6 +127,7 @@ def assert_old_voters_stay_apart(old, zoo):
 
 
 def go_back(namespace, old, zoo):
+    namespace.type(block("tasks/migration.md", "mode: Disabled"))
     namespace.type(block("tasks/migration.md", "instance=old"))
     assert not namespace.list("pvc", *SELECTOR)
     ours = namespace.kubectl(*shlex.split(block("tasks/migration.md", "get configmap"))[1:]).splitlines()

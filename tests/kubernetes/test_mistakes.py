@@ -22,7 +22,7 @@ KINDS = ("poddisruptionbudget", "networkpolicy", "serviceaccount", "configmap", 
 @pytest.mark.timeout(1200)
 def test_deleted_objects_come_back_each_kind_alone_and_all_together(operator: Operator, namespace: Namespace) -> None:
     """A new Service has another address, so the writer lists the members."""
-    zoo = ZkEnsemble(namespace, observers=1, networkPolicy={"enabled": True}).apply().wait_rolled_out()
+    zoo = ZkEnsemble(namespace, observers=1).apply().wait_rolled_out()
     claims = namespace.uids("pvc")
 
     def objects(kinds: str) -> dict[str, str]:

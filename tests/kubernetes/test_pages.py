@@ -42,7 +42,7 @@ def test_the_first_commands_of_each_page_work(reader, namespace):
     assert "done" in reader.follow("tasks/restart-and-scale.md", "Restart all members")
     assert "cause: " in reader.follow("troubleshooting/incidents.md", "Investigate an incident")
     assert re.search(r"(?s)zoo-2.*No znode differs", reader.follow("troubleshooting/corrupt-data.md", "Find out what is wrong"))
-    assert "patched" in reader.run(block("tasks/security.md", "networkPolicy"))
+    assert "patched" in reader.run(block("tasks/security.md", "zookeeper-client"))
     assert len(zoo.restarted()) == 3
 
 

@@ -261,7 +261,7 @@ def the_memory_is_full(site):
 
 
 def a_disk_fills_and_a_backup_is_damaged(site):
-    with site.ensemble("disk", replicas=1, backup=VOLUME, networkPolicy={"enabled": True}) as (zoo, page):
+    with site.ensemble("disk", replicas=1, backup=VOLUME) as (zoo, page):
         zoo.namespace.apply(claim("backups"))
         keep(zoo.apply())
         page.expect("EnsembleUnreachable", "zk why", "keeper-0")

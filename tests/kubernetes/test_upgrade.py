@@ -1,5 +1,6 @@
 """From each release to this one, with its chart, its resources and its servers, while clients write."""
 
+import json
 import subprocess
 import sys
 
@@ -11,6 +12,7 @@ from zkharness.kubernetes import kubectl
 from zkharness.manual import block
 from zkharness.operators import CRD
 from zkharness.places import RELEASES, REPO
+from zkharness.policies import enforced, visitor, wait_reach
 from zkharness.resources import ZkEnsemble
 from zkharness.servers import wait_until
 from zkharness.writers import assert_nothing_lost, writing
@@ -100,4 +102,42 @@ def test_helm_goes_back_to_the_previous_operator_and_its_server(commit, crd, nam
         assert_nothing_lost(zoo.address(), [writer.history for writer in writers])
     finally:
         # The other tests of this cluster need the present definitions.
+        kubectl("apply", "--server-side", "--force-conflicts", "-f", CRD)
+
+
+@pytest.mark.timeout(900)
+def test_an_upgrade_closes_the_quorum_ports_and_cuts_off_no_client(commit, crd, namespace):
+    """The ensemble names its version, so that only the policy could restart a member."""
+    installed = Release(namespace)
+    installed.put(tools.released(commit) / "charts/zk-operator", f"--set=watchNamespaces={{{namespace.name}}}", f"--set={tags(commit, commit)}")
+    zoo = ZkEnsemble(namespace, version=commit).apply().wait_rolled_out()
+    pods = {pod["metadata"]["uid"] for pod in zoo.pods().values()}
+    manifest = json.dumps({"apiVersion": "zkensemble.dev/v1alpha1", "kind": "ZkEnsemble", "metadata": {"name": "zoo"}, "spec": zoo.spec})
+
+    try:
+        with enforced(namespace), visitor(zoo, "elsewhere") as application:
+            with writing(zoo.address(), 1) as writers:
+                installed.put(CHART, "--reuse-values", f"--set={tags(commit, '')}")
+                wait_until(lambda: "closeCommand" in zoo.status(), 120, "the new operator has seen the ensemble", pause_s=0.5)
+                wait_reach(application, zoo, {2181, 8080})
+
+                # `replace` also drops the `enabled: false` that the previous definition has stored.
+                for verb in (["apply"], ["apply", "--server-side", "--force-conflicts"], ["replace"]):
+                    namespace.kubectl(*verb, "-f", "-", stdin=manifest)
+                    assert "closeCommand" in zoo.wait_rolled_out().status(), verb
+                assert zoo.get()["spec"]["networkPolicy"] == {}
+                wait_reach(application, zoo, {2181, 8080})
+            assert_nothing_lost(zoo.address(), [writer.history for writer in writers])
+
+            patch = zoo.status()["closeCommand"]["command"]
+            assert patch in namespace.zk("status", "zoo")
+            assert patch.replace(f" -n {namespace.name}", "") == block("tasks/security.md", 'Strict"}').strip()
+            namespace.type(patch)
+            wait_reach(application, zoo, {8080})
+
+            installed.type(block("tasks/upgrade.md", "helm rollback"))
+            wait_until(lambda: not namespace.list("networkpolicies"), 120, "the previous operator has removed the policy", pause_s=0.5)
+            wait_reach(application, zoo.wait_rolled_out(), {2181, 2888, 3888, 8080})
+        assert {pod["metadata"]["uid"] for pod in zoo.pods().values()} == pods
+    finally:
         kubectl("apply", "--server-side", "--force-conflicts", "-f", CRD)

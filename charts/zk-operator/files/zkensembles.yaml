@@ -1779,14 +1779,13 @@ spec:
                     type: boolean
                 type: object
               networkPolicy:
-                default:
-                  enabled: false
+                default: {}
                 description: The NetworkPolicy that limits who may connect to the members.
                 properties:
                   clients:
-                    description: >-
-                      The pods and networks that may connect as clients. If the list is empty, all
-                      may connect.
+                    description: |-
+                      The pods and networks that may connect as clients in the mode `Strict`, beside the namespaces in `spec.tenants`. The default
+                      is the pods of the ensemble's namespace, or any address if `spec.service` exposes the ensemble.
                     items:
                       properties:
                         ipBlock:
@@ -1850,15 +1849,23 @@ spec:
                     type: array
                   egress:
                     description: |-
-                      Whether the NetworkPolicies also cover the connections that members and backup agents open. Set it if the namespace denies
-                      egress by default. Members may then reach only each other, DNS and the old ensemble of a migration.
+                      Whether the NetworkPolicies also cover the connections that members and backup agents open. Set it, together with `mode`, if
+                      the namespace denies egress by default. Members may then reach only each other, DNS and the old ensemble of a migration.
                     type: boolean
                   enabled:
-                    default: false
-                    description: >-
-                      Whether to create a NetworkPolicy. With it, only members can connect to the
-                      quorum and election ports.
+                    description: |-
+                      Use `mode` instead, which overrides this field. False means `QuorumOnly`. True means `Strict`, but a list in `clients` then
+                      has to include the tenants, and without a list, an ensemble that an operator up to 0.4.0 has run admits all clients.
+                    nullable: true
                     type: boolean
+                  mode:
+                    description: What the NetworkPolicy closes.
+                    enum:
+                    - Strict
+                    - QuorumOnly
+                    - Disabled
+                    nullable: true
+                    type: string
                 type: object
               observers:
                 default: 0
@@ -4719,7 +4726,9 @@ spec:
                   description: Another namespace whose ZkNodes may use the ensemble.
                   properties:
                     namespace:
-                      description: The namespace whose ZkNodes may use this ensemble.
+                      description: >-
+                        The namespace whose ZkNodes may use this ensemble. The NetworkPolicy admits its
+                        pods as clients.
                       maxLength: 63
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                       type: string
@@ -5025,6 +5034,21 @@ spec:
                   format: int64
                   type: integer
                 type: array
+              closeCommand:
+                description: >-
+                  The command that closes the client ports, if they are open and
+                  `spec.networkPolicy.mode` is not set.
+                nullable: true
+                properties:
+                  command:
+                    default: ""
+                    description: The whole command line.
+                    type: string
+                  purpose:
+                    default: ""
+                    description: When or why to run the command.
+                    type: string
+                type: object
               conditions:
                 default: []
                 description: The conditions of the whole ensemble.
@@ -5473,6 +5497,23 @@ spec:
                     nullable: true
                     type: string
                 type: object
+              networkPolicy:
+                description: "Internal to the operator: what decides about the NetworkPolicy while `spec.networkPolicy.mode` is not set."
+                nullable: true
+                properties:
+                  openByDefault:
+                    default: false
+                    description: >-
+                      Whether the ensemble has run with client ports that were open by default, so
+                      that it may have clients anywhere.
+                    type: boolean
+                  written:
+                    default: false
+                    description: >-
+                      Whether the operator has written the policy. It then keeps it, even if another
+                      policy selects the members.
+                    type: boolean
+                type: object
               nextCommand:
                 description: >-
                   The command that you need to run next. It is absent while the operator can go
@@ -5493,6 +5534,13 @@ spec:
                 format: int64
                 nullable: true
                 type: integer
+              open:
+                description: |-
+                  What is not protected, such as `clients without authentication`. The operator cannot tell whether the cluster enforces its
+                  NetworkPolicy, or what further policies admit.
+                items:
+                  type: string
+                type: array
               problems:
                 description: >-
                   What is wrong with the ensemble, worst first. The events and the log of the

@@ -43,6 +43,8 @@ mod ownership;
 mod peer_addresses;
 mod platform;
 mod pods;
+#[cfg(test)]
+mod policy_tests;
 mod publish;
 mod pvcs;
 mod reconcile;

@@ -32,7 +32,7 @@ use super::observation::ClusterObservation;
 use super::reconcile::desired_state;
 use super::{Cluster, Error, templates};
 
-/// Kinds of which an ensemble has objects only if the resource asks for them.
+/// Kinds of which the resource can turn objects off.
 const OPTIONAL: [ObjectKind; 3] =
     [ObjectKind::of::<PodDisruptionBudget>(), ObjectKind::of::<NetworkPolicy>(), ObjectKind::of::<Service>()];
 
@@ -151,9 +151,12 @@ impl StepContext<'_> {
             } else {
                 self.apply(manifest, observation).await
             };
+            // An ensemble that has not asked for a policy must not stop being managed because the cluster refuses one.
+            let is_default_policy =
+                manifest.kind == ObjectKind::of::<NetworkPolicy>() && !plan.access.is_requested;
             match result {
                 Ok(()) => {}
-                Err(error) if error.spares_members() => refusal = Some(error),
+                Err(error) if error.spares_members() || is_default_policy => refusal = Some(error),
                 Err(error) => return Err(error),
             }
         }

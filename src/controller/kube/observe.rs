@@ -19,6 +19,7 @@ use futures::future::join_all;
 use futures::try_join;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Pod, Service};
+use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::{NamespaceResourceScope, Resource};
 use kube::ResourceExt as _;
 use kube::api::{Api, ListParams};
@@ -28,8 +29,8 @@ use zk_plan::template::objects::{
     AGENT, Component, MembershipRecord, ObjectKind, member_of_pod, recorded, selector_text, stateful_set_name,
 };
 use zk_plan::{
-    Ensemble, History, Layout, MemberId, MemberServices, Membership, Observed, PendingRestarts, Process,
-    Timestamp, member_service,
+    Ensemble, History, Layout, MemberId, MemberServices, Membership, Network, Observed, PendingRestarts,
+    Policies, Process, Timestamp, member_service,
 };
 use zk_probe::ProbeError;
 
@@ -110,11 +111,7 @@ impl Cluster {
             release: self.release.clone(),
             missing_secrets: unwatched.missing_secrets.clone(),
             certificates: unwatched.certificates.wanted.clone(),
-            // Each member can have a Service of its own. `certificate_names` are the hosts in the certificate that clients see.
-            member_services: MemberServices {
-                existing: members_with_services(ensemble, &versions),
-                certificate_names: unwatched.client_certificate_names.shown(Instant::now()),
-            },
+            network: network(ensemble, &versions, unwatched),
             ..Observed::new(layout)
         };
 
@@ -312,6 +309,20 @@ fn owned_sets(sets: &[StatefulSet], name: &str, owner: &str) -> BTreeMap<Compone
         }
     }
     owned
+}
+
+/// Returns what is known of the ensemble's Services and NetworkPolicies.
+fn network(ensemble: &ZkEnsemble, versions: &ObjectVersions, unwatched: &UnwatchedObjects) -> Network {
+    // Each member can have a Service of its own. `certificate_names` are the hosts in the certificate that clients see.
+    let member_services = MemberServices {
+        existing: members_with_services(ensemble, versions),
+        certificate_names: unwatched.client_certificate_names.shown(Instant::now()),
+    };
+
+    let own_policy = (ObjectKind::of::<NetworkPolicy>(), ensemble.name().to_owned());
+    let policies =
+        Policies { has_own: versions.contains_key(&own_policy), rival: unwatched.rival_policy.clone() };
+    Network { member_services, policies }
 }
 
 /// Returns the members of the spec whose own Services exist, and belong to `ensemble`.

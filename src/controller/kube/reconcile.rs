@@ -488,6 +488,7 @@ pub(super) fn desired_state<'a>(plan: &Plan, observation: &'a ClusterObservation
         // The node from which a user has asked to move a member.
         avoided_node: plan.memory.requests.iter().find_map(|request| request.node.clone()),
         has_unready_voter: has_unready_voter(plan, observation),
+        access: plan.access.clone(),
     }
 }
 

@@ -1,13 +1,14 @@
-//! Reads objects that the operator does not watch: Secrets, which it may only read by name, the PodMonitor and the
-//! Certificates. It reads them rarely, and always before it carries out a step.
+//! Reads objects that the operator does not watch: Secrets, which it may only read by name, the PodMonitor, the
+//! Certificates and the NetworkPolicies of users. It reads them rarely, and always before it carries out a step.
 
 use std::time::{Duration, Instant};
 
 use k8s_openapi::api::core::v1::Secret;
-use kube::api::Api;
+use k8s_openapi::api::networking::v1::NetworkPolicy;
+use kube::api::{Api, ListParams};
 use zk_crd::ZkEnsemble;
 use zk_plan::template::objects::{CERTIFICATE_KIND, POD_MONITOR, TOKEN_KEY, token_secret_name};
-use zk_plan::{CERTIFICATE, Ensemble, issuers, secrets_of, session_secret_name};
+use zk_plan::{CERTIFICATE, Ensemble, Policies, issuers, secrets_of, session_secret_name};
 
 use super::apply::{LastApplied, ObjectVersion, ObjectVersions};
 use super::certificate_names::CertificateNames;
@@ -29,6 +30,10 @@ pub(super) struct UnwatchedObjects {
     monitor: Option<ObjectVersion>,
     pub(super) certificates: Certificates,
     pub(super) client_certificate_names: CertificateNames,
+    /// A user's NetworkPolicy that takes the place of the operator's.
+    pub(super) rival_policy: Option<String>,
+    /// Whether the NetworkPolicies were listed.
+    has_sought_rival: bool,
     /// The Secrets that were looked up.
     secrets: Vec<String>,
     at: Instant,
@@ -51,10 +56,12 @@ impl UnwatchedObjects {
 
     /// Whether the result can still be used if the operator does nothing.
     pub(super) fn is_current(&self, ensemble: &ZkEnsemble, applied: &LastApplied) -> bool {
+        let planned = Ensemble::from(ensemble);
         self.token.is_some()
+            && (self.has_sought_rival || !Policies::may_yield(&planned))
             && self.has_session_secret == ensemble.spec.secret_session_passwords
             && self.missing_secrets.is_empty()
-            && self.secrets.iter().map(String::as_str).eq(secrets_of(&Ensemble::from(ensemble)))
+            && self.secrets.iter().map(String::as_str).eq(secrets_of(&planned))
             && self.monitor.as_ref() == applied.version(POD_MONITOR, ensemble.name())
             && self.certificates.are_issued(ensemble, applied)
             && self.at.elapsed() < CURRENT
@@ -85,6 +92,14 @@ impl Cluster {
             false => self.read_certificates(ensemble, applied).await?,
         };
 
+        let has_sought_rival = Policies::may_yield(&Ensemble::from(ensemble));
+        let mut rival_policy = None;
+        if has_sought_rival {
+            let policies: Api<NetworkPolicy> = Api::namespaced(self.client.clone(), namespace);
+            rival_policy =
+                Policies::find_rival(ensemble, &policies.list(&ListParams::default()).await?.items);
+        }
+
         let names = client_certificate_names(&secrets, ensemble).await?;
         let unknown = CertificateNames::default();
         let known = before.map_or(&unknown, |before| &before.client_certificate_names);
@@ -96,6 +111,8 @@ impl Cluster {
                 && secrets.get_metadata_opt(&session_secret_name(name)).await?.is_some(),
             monitor,
             certificates,
+            rival_policy,
+            has_sought_rival,
             secrets: secrets_of(&Ensemble::from(ensemble)).into_iter().map(str::to_owned).collect(),
             at: Instant::now(),
         })

@@ -13,6 +13,7 @@ use crate::layout::{Layout, Names};
 use crate::membership::{MemberId, Membership};
 use crate::planner_memory::Ensemble;
 use crate::revision::Revision;
+use crate::template::access::Policies;
 use crate::template::release::Release;
 
 /// What an adapter saw of one ensemble in one reconcile.
@@ -58,8 +59,15 @@ pub struct Observed {
     pub refusals: BTreeMap<Revision, AdmissionRefusal>,
     /// The nodes that can run a member. None if the platform has no nodes, or the operator may not read them.
     pub capacity: Option<NodeCapacity>,
-    /// What decides whether clients can use the members' own Services.
+    /// The objects through which clients reach the members, or do not.
+    pub network: Network,
+}
+
+/// The objects through which clients reach the members, or do not.
+#[derive(Clone, Debug, Default)]
+pub struct Network {
     pub member_services: MemberServices,
+    pub policies: Policies,
 }
 
 /// What keeps members from their volumes, or from new ones.
@@ -153,7 +161,7 @@ impl Observed {
             old: OldEnsemble::default(),
             refusals: BTreeMap::new(),
             capacity: None,
-            member_services: MemberServices::default(),
+            network: Network::default(),
         }
     }
 

@@ -13,7 +13,8 @@ use std::ops::Deref;
 use k8s_openapi::jiff::Timestamp;
 use zk_crd::{
     BackupStatus, ElectionStatus, FileSystemStatus, HandoverStatus, LastCommit, LastRepair, LostPod,
-    LostWrites, Phase, Problem, RequestStatus, RestoreStatus, StorageClassesStatus, VoteBound, ZkEnsemble,
+    LostWrites, NetworkPolicyStatus, Phase, Problem, RequestStatus, RestoreStatus, StorageClassesStatus,
+    VoteBound, ZkEnsemble,
 };
 use zk_member_api::Zxid;
 
@@ -55,6 +56,8 @@ pub struct PlannerMemory {
     pub quorum_secret: Option<String>,
     /// The storage classes that the spec named. Only a change of them gives members new volumes.
     pub storage_classes: Option<StorageClassesStatus>,
+    /// What decides about the default NetworkPolicy. None before the first reconcile.
+    pub network_policy: Option<NetworkPolicyStatus>,
 
     /// The voters that a recovery has let vote without data, since there last was a leader.
     pub begun_empty: BTreeSet<MemberId>,
@@ -177,6 +180,7 @@ impl PlannerMemory {
             members: self.members.iter().map(|(id, member)| (*id, sizes(member))).collect(),
             lost_writes: self.lost_writes.clone(),
             storage_classes: self.storage_classes.clone(),
+            network_policy: self.network_policy,
             quorum_secret: self.quorum_secret.clone(),
             begun_empty: self.begun_empty.clone(),
             last_requests: self.last_requests.clone(),

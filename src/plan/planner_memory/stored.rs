@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 use zk_crd::{
-    ConditionExt as _, ConditionType, ConfigurationStatus, LastCommit, MemberStatus, Phase, Reason,
-    RolloutStatus, Word, ZkEnsemble, ZkEnsembleStatus,
+    ConditionExt as _, ConditionType, ConfigurationStatus, LastCommit, MemberStatus, NetworkPolicyStatus,
+    Phase, Reason, RolloutStatus, Word, ZkEnsemble, ZkEnsembleStatus,
 };
 use zk_member_api::is_too_old;
 
@@ -40,6 +40,9 @@ impl PlannerMemory {
         // A status that names old data and has no `restoreSkipped` is that of an ensemble which was ready with this data. Its
         // restore may well have run, for an earlier resource, so it stays ready.
         let stays_ready = status.is_false(ConditionType::Restored).then_some(false);
+        // A status with a revision and without `networkPolicy` is that of an ensemble whose client ports were open by default.
+        let has_run = !status.rollout.revision.is_empty();
+        let stays_open = has_run.then_some(NetworkPolicyStatus { open_by_default: true, written: false });
 
         Self {
             configuration: status.configuration.as_ref().map(read_configuration),
@@ -48,6 +51,7 @@ impl PlannerMemory {
             handover: status.handover.clone(),
             quorum_secret: status.quorum_secret.clone(),
             storage_classes: status.storage_classes.clone(),
+            network_policy: status.network_policy.or(stays_open),
             begun_empty: read_ids(&status.begun_empty),
             given_up: read_ids(&status.given_up),
             vote_bounds: status.vote_bounds.clone(),
@@ -89,6 +93,7 @@ impl PlannerMemory {
             handover: self.handover.clone(),
             quorum_secret: self.quorum_secret.clone(),
             storage_classes: self.storage_classes.clone(),
+            network_policy: self.network_policy,
             begun_empty: stored_ids(&self.begun_empty),
             given_up: stored_ids(&self.given_up),
             vote_bounds: self.vote_bounds.clone(),

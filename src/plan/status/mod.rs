@@ -29,6 +29,7 @@ mod memory;
 mod migration_status;
 mod missed;
 mod next_command;
+mod open;
 mod problems;
 mod remember;
 mod repairs;
@@ -57,6 +58,7 @@ use crate::reconcilers::context::ReconcileContext;
 use crate::reconcilers::outcome::SubReconciler;
 use crate::reconcilers::priority::Decision;
 use crate::reconcilers::{bootstrap, storage};
+use crate::template::access::Access;
 use crate::template::objects::{Component, selector_text};
 use crate::template::secrets::client_tls;
 
@@ -65,9 +67,13 @@ pub(crate) fn draft(
     context: &ReconcileContext<'_>,
     decision: &Decision,
     next: &PlannerMemory,
+    access: &Access,
 ) -> StatusDraft {
     let diagnosis = Diagnosis::new(context, decision, next.lost_writes.as_ref());
     let mut figures = figures(context, decision, next);
+    figures.open = open::list(context, access);
+    figures.close_command = open::close_command(context.ensemble, access);
+
     let mut verdicts = conditions::verdicts(context, decision, &diagnosis);
     if context.observed.migrates(context.ensemble) {
         migration_status::describe(context, &mut figures, &mut verdicts);

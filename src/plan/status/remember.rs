@@ -27,6 +27,7 @@ pub(crate) fn remember(context: &ReconcileContext<'_>, decision: &Decision, step
         handover: handover::remember(ensemble, view.leader().map(|leader| leader.my_id), steps, now),
         quorum_secret: stage_progress::remember(ensemble, observed, |revision| view.knows(revision)),
         storage_classes: storage_class::remember(context),
+        network_policy: Some(observed.network.policies.remember(ensemble, observed.membership.is_some())),
         begun_empty: recovery::remember(context, steps),
         given_up: recovery::given_up(context),
         vote_bounds: vote_bound::remember(context),

@@ -1,13 +1,14 @@
-//! The text of `kubectl zk status`: the state, one line for each problem, the next command, and a table of the members.
+//! The text of `kubectl zk status`: the state, one line for each problem, the next command, what is open, and a table of the members.
 //!
 //! Text from a status may come from a member. `Plain` escapes its control characters, so that it can neither add lines nor
 //! control the terminal. `summary::lines` and `table::aligned` apply `Plain` themselves.
 
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
-use zk_crd::{MemberStatus, Phase, ZkEnsemble, ZkEnsembleStatus};
+use zk_crd::{MemberStatus, NextCommand, Phase, ZkEnsemble, ZkEnsembleStatus};
 use zk_text::{Plain, table};
 
+use super::summary::Severity;
 use super::wording::{age, shortened};
 use super::{kinds, missed, summary};
 
@@ -64,11 +65,31 @@ pub fn text(ensemble: &ZkEnsemble, pods: &[Pod], now: Timestamp) -> String {
     if missed.is_empty()
         && let Some(next) = &status.next_command
     {
-        lines.push(format!("{}:\n    {}", Plain(&next.purpose), Plain(&next.command)));
+        lines.push(command(next));
+    }
+
+    // In an incident or a change, these lines would distract, and their command could be taken for the remedy.
+    let (severity, _) = summary::of(ensemble, now);
+    if missed.is_empty() && severity == Severity::Good {
+        lines.extend(open(&status));
     }
 
     let rows = std::iter::once(HEADER.map(str::to_owned)).chain(status.members.iter().map(row));
     format!("{}\n{}", lines.join("\n  "), table::aligned(rows))
+}
+
+fn command(next: &NextCommand) -> String {
+    format!("{}:\n    {}", Plain(&next.purpose), Plain(&next.command))
+}
+
+/// One line with all that is not protected, and the command that closes the client ports.
+fn open(status: &ZkEnsembleStatus) -> Vec<String> {
+    let mut lines = Vec::new();
+    if !status.open.is_empty() {
+        lines.push(format!("open: {}", Plain(&status.open.join(", "))));
+    }
+    lines.extend(status.close_command.as_ref().map(command));
+    lines
 }
 
 /// The figures in the first line, as in `3 of 3 voters synced, leader zoo-2`.
@@ -151,6 +172,29 @@ mod tests {
         let shown = super::text(&zoo, &pods, "2026-01-01T00:02:00Z".parse().expect("a time"));
         assert!(shown.contains(MISSED) && !shown.contains("resync"), "{shown}");
         assert!(text(&zoo).contains("kubectl zk resync zoo 2"));
+    }
+
+    #[test]
+    fn what_is_open_has_one_line_unless_the_ensemble_needs_attention() {
+        let shown = |ready: &str| {
+            let condition = |kind: &str, status: &str| {
+                serde_json::json!({
+                    "type": kind, "status": status, "reason": "R", "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z",
+                })
+            };
+            let status = serde_json::json!({
+                "open": ["a", "b"], "closeCommand": { "purpose": "To close", "command": "kubectl patch" },
+                "conditions": [condition("Available", "True"), condition("Ready", ready)],
+            });
+            let resource = serde_json::json!({ "metadata": {}, "spec": {}, "status": status });
+            text(&serde_json::from_value(resource).expect("an ensemble"))
+        };
+        assert!(
+            shown("True").contains("\n  open: a, b\n  To close:\n    kubectl patch\n"),
+            "{}",
+            shown("True")
+        );
+        assert!(!shown("False").contains("open:") && !shown("False").contains("patch"));
     }
 
     #[test]

@@ -8,11 +8,13 @@
 //! | `zoo_cfg`, `secrets`, `old_servers` | Which settings does a member get? |
 //! | `reloaded` | Which of them change without a restart? |
 //! | [`objects`] | Which Kubernetes objects does an ensemble have? |
+//! | `access` | Who may connect to the members? |
 //! | `certificates` | Which certificates does the operator request, and for which host names? |
 //! | `revision`, `template_hash`, `fnv` | Which changes need a restart? |
 //! | `release`, `server_image` | Which part of the template comes from the version of the operator? |
 //! | `transition` | In which steps is TLS between members, or the secret of session passwords, switched on and off? |
 
+pub(crate) mod access;
 pub(crate) mod certificates;
 pub(crate) mod fnv;
 pub mod objects;

@@ -11,6 +11,7 @@ use crate::layout::Layout;
 use crate::membership::{MemberId, Membership};
 use crate::planner_memory::Ensemble;
 use crate::revision::Revision;
+use crate::template::access::Access;
 use crate::template::server_image::ServerImage;
 
 /// Directory of a pod's `zoo.cfg`.
@@ -43,6 +44,8 @@ pub struct DesiredState<'a> {
     pub avoided_node: Option<String>,
     /// Whether the server of a voter is ready and its pod is not, as with a failing sidecar.
     pub has_unready_voter: bool,
+    /// Who may connect to the members.
+    pub access: Access,
 }
 
 /// A kind of object, with the names that API paths and manifests use.

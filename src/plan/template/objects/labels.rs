@@ -2,6 +2,7 @@
 //! StatefulSets and pods.
 
 use serde_json::{Map, Value};
+use zk_crd::ZkEnsemble;
 
 use crate::membership::{ID_BLOCK, MemberId, Membership, OBSERVER_BASE};
 
@@ -16,6 +17,8 @@ pub const MANAGER: &str = "zk-operator";
 pub const OWNER_UID: &str = "zkensemble.dev/uid";
 /// The label of a member's own Service, with the id of that member.
 pub(super) const MEMBER: &str = "zkensemble.dev/member";
+/// The label of the operator's NetworkPolicies, with the pods that each is for.
+pub(super) const POLICY_FOR: &str = "zkensemble.dev/policy-for";
 pub(super) const NAME: &str = "app.kubernetes.io/name";
 const COMPONENT: &str = "app.kubernetes.io/component";
 /// The value of [`NAME`]. It is not `zookeeper`, because other charts use that, and the selectors must not match their pods.
@@ -84,6 +87,16 @@ pub(super) fn selector(name: &str, component: Option<Component>) -> Map<String, 
     if let Some(component) = component {
         labels.insert(COMPONENT.to_owned(), component.label().into());
     }
+    labels
+}
+
+/// The labels of a member's pod: those of the user, overridden by those of the operator.
+pub(crate) fn pod_labels(ensemble: &ZkEnsemble, component: Component) -> Map<String, Value> {
+    let of_user = ensemble.spec.pod_template.labels.iter();
+    let mut labels: Map<String, Value> =
+        of_user.map(|(key, value)| (key.clone(), value.as_str().into())).collect();
+    labels.extend(common(ensemble.name()));
+    labels.extend(selector(ensemble.name(), Some(component)));
     labels
 }
 

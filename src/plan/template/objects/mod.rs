@@ -34,10 +34,12 @@ pub use self::config_map::{members_name, put_settings, recorded, revision_of_con
 pub(crate) use self::desired_state::CONFIG_DIR;
 pub use self::desired_state::{DesiredState, Manifest, MembershipRecord, ObjectKind};
 pub use self::generated_secrets::{session_secret, token_secret, token_secret_name};
+pub(crate) use self::labels::pod_labels;
 pub use self::labels::{
     Component, INSTANCE, MANAGED_BY, MANAGER, OWNER_UID, member_of_pod, selector_text, stateful_set_name,
 };
 pub use self::load_balancer::BalancerStep;
+pub(crate) use self::network_policy::is_called_by_old_servers;
 pub use self::normal_form::normal_form;
 pub use self::ownerless::{has_labels_of, was_made_for};
 pub use self::pod::{CONTAINER, REVISION, admin_secret, grace_seconds, revision_of_pod};
@@ -48,6 +50,7 @@ pub use self::stateful_set::{
     AwakeMembers, CLAIM_METADATA, DATA_CLAIM, LOG_CLAIM, PENDING_RESTARTS, PendingRestarts, STORAGE_CLASSES,
     claim_metadata, stateful_set, storage_classes,
 };
+use super::access::Access;
 use super::server_image::ServerImage;
 use super::transition::TransitionStage;
 use super::zoo_cfg::pod_settings;
@@ -83,6 +86,7 @@ pub(crate) fn rendered(ensemble: &Ensemble, stage: TransitionStage) -> ([Value; 
         assigned_ids: false,
         avoided_node: None,
         has_unready_voter: false,
+        access: Access::default(),
     };
     let pods = Component::ALL.map(|component| pod::template(&desired_state, component));
     (pods, pod_settings(ensemble, stage, CONFIG_DIR))

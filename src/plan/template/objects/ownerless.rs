@@ -8,7 +8,7 @@ use k8s_openapi::api::core::v1::{ConfigMap, Service};
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use zk_crd::ZkEnsemble;
+use zk_crd::{NetworkPolicyMode, ZkEnsemble};
 
 use super::{Component, ObjectKind, config_map, labels};
 use crate::membership::{MemberId, Membership};
@@ -36,12 +36,22 @@ pub fn was_made_for(ensemble: &ZkEnsemble, kind: ObjectKind, object: &ObjectMeta
     } else if kind == ObjectKind::of::<Service>() {
         matches!(suffix, "" | "-headless") || is_service_of_member(ensemble, suffix, object)
     } else if kind == ObjectKind::of::<NetworkPolicy>() {
-        spec.network_policy.enabled && matches!(suffix, "" | ".agents")
+        matches!(suffix, "" | ".agents") && is_policy_of_operator(ensemble, object)
     } else if kind == ObjectKind::of::<PodDisruptionBudget>() {
         spec.pod_disruption_budget.enabled && spec.replicas > 1 && suffix.is_empty()
     } else {
         suffix.is_empty()
     }
+}
+
+/// Whether a NetworkPolicy with one of the operator's names is the operator's. A default policy counts only with its label, because a
+/// user may have given that name to a policy of their own.
+fn is_policy_of_operator(ensemble: &ZkEnsemble, object: &ObjectMeta) -> bool {
+    let settings = &ensemble.spec.network_policy;
+    if settings.mode == Some(NetworkPolicyMode::Disabled) {
+        return false;
+    }
+    settings.enabled == Some(true) || label(object, labels::POLICY_FOR).is_some()
 }
 
 /// Whether the ConfigMap called `name` is that with the members, or that of the revision in its label.

@@ -132,9 +132,7 @@ fn metadata(desired_state: &DesiredState<'_>, component: Component) -> Value {
     let ensemble = desired_state.ensemble;
     let revision = &desired_state.revision;
 
-    let mut labels = json!(ensemble.spec.pod_template.labels);
-    merge(&mut labels, labels::common(ensemble.name()));
-    merge(&mut labels, labels::selector(ensemble.name(), Some(component)));
+    let labels = labels::pod_labels(ensemble, component);
 
     let mut annotations = json!(ensemble.spec.pod_template.annotations);
     annotations[REVISION] = revision.as_str().into();

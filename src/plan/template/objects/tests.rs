@@ -57,6 +57,7 @@ fn desired_state(ensemble: &Ensemble) -> DesiredState<'_> {
         assigned_ids: false,
         avoided_node: None,
         has_unready_voter: false,
+        access: Access::decide(ensemble, Default::default(), &crate::Policies::default()),
     }
 }
 
@@ -314,7 +315,7 @@ fn an_amount_in_another_form_is_the_same_template() {
 #[test]
 fn clients_are_sent_to_the_ports_that_speak_as_they_do() {
     let ports = |spec: &str| {
-        let ensemble = ensemble(&format!("networkPolicy: {{ enabled: true }}, {spec}"));
+        let ensemble = ensemble(spec);
         let all = desired_state(&ensemble).manifests();
         let of = |kind: &str, pointer: &str| -> Vec<u64> {
             let found = all.iter().find(|m| m.kind.kind == kind && m.name == "zoo").expect(kind);

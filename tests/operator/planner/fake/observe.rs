@@ -41,7 +41,7 @@ impl Fake {
             log_volumes: self.log_volumes.clone(),
             volume_limits: self.volume_limits(),
             nodes_off: self.disks.nodes_off.clone(),
-            member_services: Default::default(),
+            network: Default::default(),
             agent_runs: self.last_copy > 0,
             missing_secrets,
             certificates: self.certificates.clone(),
