@@ -27,9 +27,9 @@ pub enum Error {
     /// An object of a deleted resource with the same name still exists.
     #[error("the {kind} {name} of a deleted resource of this name is not gone yet")]
     StillLeaving { kind: &'static str, name: String },
-    /// A Service is to be created again as a load balancer, and the cloud has not yet let go of it.
-    #[error("the Service {name} becomes a load balancer when it has no finalizers: it has [{}]", finalizers.join(", "))]
-    BalancerWaits { name: String, finalizers: Vec<String> },
+    /// A Service is to be created again as a load balancer, and still serves its clients as it is.
+    #[error("the Service {name} waits to become a load balancer: {why}")]
+    BalancerWaits { name: String, why: String },
     /// A member refused a request, or did not answer.
     #[error("{pod}: {source}")]
     Action { pod: String, source: ProbeError },
