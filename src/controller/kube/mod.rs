@@ -28,6 +28,7 @@ mod fake;
 mod free_volumes;
 mod invalid;
 pub mod lease;
+mod load_balancers;
 mod lost_pods;
 mod member_tls;
 mod name_locks;
@@ -43,6 +44,8 @@ mod ownership;
 mod peer_addresses;
 mod platform;
 mod pods;
+#[cfg(test)]
+mod policy_tests;
 mod publish;
 mod pvcs;
 mod reconcile;

@@ -6,7 +6,7 @@
 //!
 //! The order is Secrets and Certificates, then the settings and the other shared objects, then the StatefulSets, and then the
 //! members' own Services. Deletions affect only objects that the resource owns. They come last, except that of a StatefulSet whose
-//! claim templates have to change.
+//! claim templates have to change, and that of a Service which becomes a load balancer.
 //!
 //! The planner (`zk-plan`) decides what the ensemble needs, from an observation of its objects and members. The objects in it
 //! come from the cache of the watches, or from the API server if the observation is fresh.
@@ -32,7 +32,7 @@ use super::observation::ClusterObservation;
 use super::reconcile::desired_state;
 use super::{Cluster, Error, templates};
 
-/// Kinds of which an ensemble has objects only if the resource asks for them.
+/// Kinds of which the resource can turn objects off.
 const OPTIONAL: [ObjectKind; 3] =
     [ObjectKind::of::<PodDisruptionBudget>(), ObjectKind::of::<NetworkPolicy>(), ObjectKind::of::<Service>()];
 
@@ -144,16 +144,19 @@ impl StepContext<'_> {
             held_revisions.insert(revision);
         }
 
-        let mut name_conflict = None;
+        let mut refusal = None;
         for manifest in &manifests {
             let result = if manifest.kind == POD_MONITOR {
                 self.apply_monitor(manifest, observation).await
             } else {
                 self.apply(manifest, observation).await
             };
+            // An ensemble that has not asked for a policy must not stop being managed because the cluster refuses one.
+            let is_default_policy =
+                manifest.kind == ObjectKind::of::<NetworkPolicy>() && !plan.access.is_requested;
             match result {
                 Ok(()) => {}
-                Err(error) if error.spares_members() => name_conflict = Some(error),
+                Err(error) if error.spares_members() || is_default_policy => refusal = Some(error),
                 Err(error) => return Err(error),
             }
         }
@@ -164,7 +167,7 @@ impl StepContext<'_> {
 
         self.remove_unwanted(&manifests, observation).await?;
         self.prune_settings(plan, observation, held_revisions).await?;
-        Ok(name_conflict.or(service_refusal))
+        Ok(refusal.or(service_refusal))
     }
 
     /// Checks that the ensemble can get every name it needs before it creates the first object. It cannot run with only
