@@ -158,20 +158,17 @@ impl Bootstrap<'_> {
             );
         }
 
-        let cause = match self.observed.volume_limits.free_volumes.get(&member.id).filter(|_| is_stuck) {
-            None => return format!("{member} has yet to answer"),
-            Some(FreeVolume::Named(volume)) => {
-                format!("its PVC may bind to the PersistentVolume {volume}, which may have data")
-            }
-            Some(FreeVolume::Unknown) => {
-                "the operator cannot list the PersistentVolumes, so its PVC may bind to one with data"
-                    .to_owned()
-            }
-        };
-        let field = if member.voter { "replicas" } else { "observers" };
-        format!(
-            "{member} has yet to answer, and {cause}: make its pod start, or lower spec.{field} to begin without it"
-        )
+        match self.observed.volume_limits.free_volumes.get(&member.id).filter(|_| is_stuck) {
+            None => format!("{member} has yet to answer"),
+            Some(FreeVolume::Named(volume)) => format!(
+                "{member} has yet to answer, and its PVC may bind to the PersistentVolume {volume}, which may have data: make its pod \
+                 start, or, if nobody needs that volume, run `kubectl delete pv {volume}`"
+            ),
+            Some(FreeVolume::Unknown) => format!(
+                "{member} has yet to answer, and the operator cannot list the PersistentVolumes, so its PVC may bind to one with data: \
+                 make its pod start"
+            ),
+        }
     }
 
     /// The decision from the names of the directories with a history, those of former members included.
@@ -216,10 +213,11 @@ impl Bootstrap<'_> {
         let holders: Vec<&MemberView<'_>> =
             self.view.voters().filter(|member| member.data.has_history()).collect();
         // `survivor` is the member that a `recover` request names. After the first record, which found all members empty, an
-        // epoch alone is nothing to keep.
+        // epoch alone is nothing to keep. Files that the member cannot use would leave the ensemble without any way to begin.
         let chosen = survivor(self.ensemble, self.observed, self.now);
         let has_chosen_data = holders.iter().any(|member| {
             Some(member.id) == chosen
+                && !member.unusable()
                 && (self.observed.first_members.is_none() || has_something_to_keep(member))
         });
         if holders.len() < self.view.membership.quorum() && !has_chosen_data {
@@ -333,7 +331,7 @@ impl Bootstrap<'_> {
         let having: Vec<&MemberView<'_>> =
             self.view.all().filter(|member| member.data.has_history()).collect();
         let pods = self.view.names.list(having.iter().map(|member| member.id));
-        let recover = having.iter().find(|member| member.voter).map(|member| {
+        let recover = having.iter().find(|member| member.voter && !member.unusable()).map(|member| {
             format!(
                 "go on with the data of one member (`{} recover {} {member}`), ",
                 self.ensemble.plugin(),

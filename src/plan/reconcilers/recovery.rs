@@ -343,8 +343,10 @@ fn has_lost_its_vote(context: &ReconcileContext<'_>, member: &MemberView<'_>) ->
 pub(crate) struct VoteWait<'a> {
     /// The voters that withhold their votes, those with the newest files first.
     waiting: Vec<&'a MemberView<'a>>,
-    /// The voters that do not answer, and the awaited members that have not told the others how much they have.
+    /// The voters that do not answer, and the awaited members that have not told how much they have, or have more.
     pub(crate) absent: Vec<MemberId>,
+    /// The one of `absent` that runs, and has writes that no voter has.
+    newer_observer: Option<MemberId>,
     /// How many of `waiting` a quorum needs.
     missing_votes: usize,
 }
@@ -379,9 +381,17 @@ impl<'a> VoteWait<'a> {
             }
         }
 
-        let silent_observers =
-            view.all().filter(|member| !member.voter && member.data == MemberData::Unknown);
-        absent.extend(silent_observers.map(|observer| observer.id).filter(|id| awaited.contains(id)));
+        // An observer that answers and has no more than the voters is awaited only for a moment.
+        let voters_end = view.voters().filter_map(MemberView::log_end).max();
+        let awaited_observers = || view.all().filter(|member| !member.voter && awaited.contains(&member.id));
+        let newer_observer =
+            awaited_observers().find(|observer| observer.log_end() > voters_end).map(|observer| observer.id);
+        absent.extend(newer_observer);
+        absent.extend(
+            awaited_observers()
+                .filter(|observer| observer.data == MemberData::Unknown)
+                .map(|observer| observer.id),
+        );
 
         let missing_votes = view.membership.quorum().saturating_sub(votes);
         if absent.is_empty() || missing_votes == 0 || waiting.len() < missing_votes {
@@ -389,13 +399,20 @@ impl<'a> VoteWait<'a> {
         }
 
         waiting.sort_by_key(|member| Reverse(lasting_history(member)));
-        Some(Self { waiting, absent, missing_votes })
+        Some(Self { waiting, absent, newer_observer, missing_votes })
     }
 
     /// Names the voters that wait, the absent ones, and the writes that those may have.
     pub(crate) fn describe(&self, context: &ReconcileContext<'_>) -> String {
         let names = &context.view.names;
         let waiting: BTreeSet<MemberId> = self.waiting.iter().map(|member| member.id).collect();
+        if let Some(observer) = self.newer_observer {
+            return format!(
+                "{} not vote, because the observer {} has writes that no voter has. To keep them, follow {OBSERVER_SECTION}",
+                names.with(waiting, "does", "do"),
+                context.pod(observer)
+            );
+        }
         format!(
             "{} not vote until {} back, which may have the only copy of the last writes",
             names.with(waiting, "does", "do"),
@@ -475,11 +492,13 @@ pub(crate) fn observer_with_only_copy<'a>(view: &'a EnsembleView<'a>) -> Option<
     usable.max_by_key(|observer| observer.log_end())
 }
 
+const OBSERVER_SECTION: &str = "\"Only an observer has the data\" in the runbook";
+
 /// An observer cannot lead, and without a leader no reconfiguration can give it a vote.
 pub(crate) fn advice_on_observer(observer: &MemberView<'_>) -> String {
     format!(
-        "the observer {observer} has the only data that is left, so keep its PVC: copy its files to a voter, as \"Only an observer has \
-         the data\" in the runbook describes"
+        "the observer {observer} has the only data that is left, so keep its PVC: copy its files to a voter, as \
+         {OBSERVER_SECTION} describes"
     )
 }
 

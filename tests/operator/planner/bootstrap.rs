@@ -172,7 +172,7 @@ fn an_unbound_pvc_that_may_get_an_existing_volume_is_awaited() {
     for (member, volume, cause) in [
         (3, named.clone(), "the PersistentVolume local-7"),
         (3, FreeVolume::Unknown, "cannot list the PersistentVolumes"),
-        (101, named, "lower spec.observers"),
+        (101, named, "kubectl delete pv local-7"),
     ] {
         let mut fake = Fake::new(ensemble(3, 1));
         lose_zone(&mut fake, &[MemberId(member)]);
@@ -185,6 +185,20 @@ fn an_unbound_pvc_that_may_get_an_existing_volume_is_awaited() {
         fake.disks.free_volumes.clear();
         assert!(fake.run(30).status.is_true(ConditionType::Available), "{}", fake.picture());
     }
+}
+
+/// Fault: the status offered `recover` for the volume of another server. It failed, and no deletion of that volume helped any more.
+#[test]
+fn old_files_that_a_member_cannot_use_are_no_data_to_recover_from() {
+    let mut fake = over_old_volumes(Fake::new(ensemble(3, 0)), 3, &[2]);
+    fake.pass();
+    fake.member(2).store.unusable = true;
+
+    let summary = fake.run(30).summary.clone();
+    assert!(summary.contains("delete the volumes of zoo-2") && !summary.contains("recover"), "{summary}");
+
+    fake.annotate(zk_crd::RECOVER, &format!("2@{}", fake.now + std::time::Duration::from_secs(3600)));
+    assert!(fake.run(30).summary.contains("delete the volumes of zoo-2"), "{}", fake.picture());
 }
 
 fn is_ready(fake: &mut Fake) -> bool {

@@ -69,6 +69,21 @@ fn the_status_names_an_absent_observer_for_which_copied_voters_wait() {
     assert!(fake.run(10).status.leader.is_some());
 }
 
+/// Fault: the status named neither the cause nor a way out.
+#[test]
+fn the_status_names_both_ways_if_an_observer_has_more_than_restored_voters() {
+    let mut fake = Fake::settled(ensemble(3, 1));
+    for id in 1..=3 {
+        fake.copy_files(MemberId(id));
+        fake.member(id).store.until = Some(1);
+    }
+    fake.run(60);
+
+    let shown = text(&fake.ensemble, &[], fake.now);
+    assert!(shown.contains("the observer zoo-101 has writes that no voter has. To keep them"), "{shown}");
+    assert_eq!(fake.next_command(), Some(trust(&["zoo-1", "zoo-2"])));
+}
+
 #[test]
 fn the_command_names_as_many_members_as_a_quorum_needs_and_the_newest_first() {
     let mut fake = without_last_voter(3, &[1]);

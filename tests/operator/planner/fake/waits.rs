@@ -51,7 +51,18 @@ impl Fake {
         if !voters.is_empty() || !member.store.is_unverified {
             return voters;
         }
-        members.observers.iter().copied().find(|observer| reporter(observer).is_none()).into_iter().collect()
+
+        let is_older = |voter: &MemberId| self.members[voter].store.until.is_some();
+        let has_more = |it: &FakeMember| {
+            it.store.has_data() && it.store.until.is_none() && members.voters.iter().all(is_older)
+        };
+        members
+            .observers
+            .iter()
+            .copied()
+            .find(|observer| reporter(observer).is_none_or(has_more))
+            .into_iter()
+            .collect()
     }
 
     /// Members with copied files become ordinary voters once no voter is awaited.
