@@ -85,7 +85,7 @@ fn why_not_serving(config: &Config) -> String {
         }
         Ok(Ok(PublicState { synced: true, .. })) => "the server has just begun to serve: ask again".to_owned(),
         Ok(Ok(_)) => {
-            format!("the server has no quorum: start the other voters, or run `zk-server why election --config {file}`")
+            format!("the server has no quorum: start the other voters and read their status, or run `zk-server why election --config {file}`")
         }
         _ => "the server does not serve clients: to see why, read its log. If it is zk-server, run this command as its user"
             .to_owned(),

@@ -107,6 +107,10 @@ pub const ALL: &[(&str, &str)] = &[
         "a follower serves early because of an earlier role's resync, and repeats a write",
     ),
     ("earlier_ensemble_wins", "a voter with data from before the file `initialize` undoes new writes"),
+    (
+        "emptied_member_elects_the_earlier_ensemble",
+        "a new disk lets data from before the file `initialize` win",
+    ),
     ("observer_with_more_ignored", "voters that have lost their data go on beside an observer that has it"),
     (
         "absent_observer_ignored",

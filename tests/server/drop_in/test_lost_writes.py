@@ -13,6 +13,8 @@ from restores import BACK_UP, MOVE_AWAY, PUT_BACK, RESTORE
 from zkharness.clients import client
 from zkharness.servers import OURS, READY_TIMEOUT_S, server_binary, wait_until
 
+MOVE_DISK = 'mv "$DIR/version-2" "$DIR/old-disk" && cp -a "$DIR/old-disk" "$DIR/version-2"'
+
 
 @pytest.fixture
 def hosts(tmp_path):
@@ -227,7 +229,8 @@ def test_a_member_that_returns_to_a_shortened_list_undoes_no_write(tmp_path, set
         assert all(member.nodes() == {"old", "since"} for member in hosts.running())
 
 
-def test_a_voter_from_before_the_file_initialize_undoes_no_write(hosts):
+@pytest.mark.parametrize("disk", ["same", "new", "moved"])
+def test_a_voter_from_before_the_file_initialize_undoes_no_write(hosts, disk):
     for name in ("old", "older"):
         hosts.start()
         hosts.write(name)
@@ -237,17 +240,22 @@ def test_a_voter_from_before_the_file_initialize_undoes_no_write(hosts):
     hosts.write("since")
     hosts.stop()
 
+    hosts.run({"same": "true", "new": 'rm -r "$DIR/version-2"', "moved": MOVE_DISK}[disk], 1)
     boot(hosts, 3, 1)
     assert_no_service(hosts)
-    assert "the data of server 3 is from before this ensemble began" in status_of(hosts[1])
-    hosts.start(2)
+    assert disk == "new" or "the data of server 3 is from before this ensemble began" in status_of(hosts[1])
+    boot(hosts, 2)
+    if disk != "same":
+        assert_no_service(hosts)
+        assert "gives up only the data of server 3" in status_of(hosts[1])
+        trust(hosts[1])
     hosts.wait_ready()
     assert all(member.nodes() == {"since"} for member in hosts.members)
     assert only_copies_of(hosts[3], "older")
 
 
-@pytest.mark.parametrize("remedy", ["restore", "trust"])
-def test_emptied_voters_wait_for_an_observer_that_has_the_data(tmp_path, remedy):
+@pytest.mark.parametrize(("remedy", "autocreate"), [("restore", "true"), ("trust", "true"), ("trust", "false")])
+def test_emptied_voters_wait_for_an_observer_that_has_the_data(tmp_path, remedy, autocreate):
     with Hosts(tmp_path, OURS, size=4) as hosts:
         for member in hosts.members:
             member.shell("sed -i '/^server.4/s/$/:observer/' zoo.cfg")
@@ -255,6 +263,8 @@ def test_emptied_voters_wait_for_an_observer_that_has_the_data(tmp_path, remedy)
         hosts.write("old")
         hosts.stop()
         hosts.run(MOVE_AWAY, 1, 2, 3)
+        for voter in hosts.some(1, 2, 3):
+            voter.configure("db.autocreate", autocreate)
         boot(hosts, 1, 2, 3)
 
         assert_no_service(hosts)
@@ -262,6 +272,8 @@ def test_emptied_voters_wait_for_an_observer_that_has_the_data(tmp_path, remedy)
         boot(hosts, 4)
         assert_no_service(hosts)
         assert all("observer 4 has writes that no voter has" in status_of(voter) for voter in hosts.some(1, 2, 3))
+        initialized = subprocess.run([server_binary(), "initialize", hosts[1].config], capture_output=True, text=True)
+        assert initialized.returncode == 1 and "observer 4 has data" in initialized.stderr, initialized
         if remedy == "trust":
             for voter in hosts.some(1, 2):
                 trust(voter)

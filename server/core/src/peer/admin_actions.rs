@@ -24,6 +24,7 @@ use crate::mutants::{mutant, mutate};
 use crate::recovery::action_checks::{PollVerdict, VoterPoll};
 use crate::recovery::data_state::VotingRule;
 use crate::recovery::resync::Resync;
+use crate::recovery::voter_replies::AwaitedObserver;
 use crate::recovery::voting::{AdminOverride, UnverifiedCause};
 use crate::role::Role;
 use crate::time::Instant;
@@ -123,6 +124,19 @@ impl Peer {
                 parts,
                 refused("this member has data, which cannot be used: do what its log says"),
             );
+        }
+        // A person who has chosen a survivor has given up what the observers have.
+        let is_new =
+            matches!(self.running_action, Some(PendingAction { action: AdminAction::Initialize { .. }, .. }));
+        let is_leaderless = self.serves().is_none();
+        if is_new
+            && is_leaderless
+            && let Some(AwaitedObserver::Newer(observer)) = self.observer_beyond_voters()
+        {
+            let why = format!(
+                "observer {observer} has data, so the ensemble is not new: do what `zk-server status` says"
+            );
+            return self.finish_action(parts, refused(why));
         }
         if self.member.data_state.no_history() {
             return self.poll_voters(parts);

@@ -76,6 +76,7 @@ impl Peer {
             last_acked,
             match_zxid,
             began_by_ms: self.member.journal.epochs().began_by_ms(),
+            began_empty: self.began_empty(),
         }
     }
 

@@ -9,6 +9,7 @@ use crate::effect::{Effect, Observation};
 use crate::recovery::data_state::VotingRule;
 use crate::recovery::history_report::HistoryKind;
 use crate::recovery::vote_wait::{Attendance, VoteWait};
+use crate::recovery::voter_replies::AwaitedObserver;
 use crate::time::Instant;
 
 impl Peer {
@@ -37,10 +38,17 @@ impl Peer {
         } else if self.takes_quarantined_files_back(parts) {
             return;
         } else {
+            self.ask_observers(parts);
             self.wait_without_history()
         };
 
-        let wait = own_wait.or_else(|| self.wait_of_others());
+        // The ordinary texts would call an ignored voter absent, although it runs.
+        let earlier: Vec<ServerId> = self.vote_recovery.earlier_voters.iter().copied().collect();
+        let wait = if earlier.is_empty() || self.member.is_observer() {
+            own_wait.or_else(|| self.wait_of_others())
+        } else {
+            Some(VoteWait::beside_earlier_ensemble(&earlier, own_wait.is_some()))
+        };
         if let Some(wait) = wait.as_ref().filter(|wait| self.vote_wait.as_ref() != Some(wait)) {
             parts.out.emit(Effect::Observe(Observation::LogLine(wait.text.as_str().into())));
         }
@@ -72,18 +80,30 @@ impl Peer {
         if member.data_state.required_position().is_some() {
             return Some(VoteWait::with_bound(attendance));
         }
-        Some(VoteWait::without_data(attendance))
+
+        // An absent voter may have as much as an observer, and its return gives up nothing.
+        let observer = self.observer_beyond_voters().filter(|_| attendance.absent.is_empty());
+        Some(VoteWait::without_data(attendance, observer))
+    }
+
+    pub(super) fn observer_beyond_voters(&self) -> Option<AwaitedObserver> {
+        let observers: Vec<ServerId> = self.member.members().committed.observers().collect();
+        self.replies.awaited_observer(&observers, self.replies.highest_position(self.position_in_files()))
+    }
+
+    /// An observer repeats its report at ever longer intervals, so a voter without data asks for it.
+    fn ask_observers(&self, parts: &mut CtxParts<'_>) {
+        if self.member.data_state.is_blank() && !self.member.is_observer() {
+            for observer in self.member.members().committed.observers() {
+                self.ask(parts, observer);
+            }
+        }
     }
 
     /// The wait of the other voters, if the running ones would be a quorum with their votes.
     fn wait_of_others(&self) -> Option<VoteWait> {
         if self.member.data_state.voting_rule() != VotingRule::Own || self.member.is_observer() {
             return None;
-        }
-
-        let earlier: Vec<ServerId> = self.vote_recovery.earlier_voters.iter().copied().collect();
-        if !earlier.is_empty() {
-            return Some(VoteWait::beside_earlier_ensemble(&earlier));
         }
 
         // If too few voters run, only a start of the others helps, and `zk-server status` says so already.

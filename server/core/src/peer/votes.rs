@@ -37,17 +37,17 @@ impl Peer {
         }
 
         let report = HistoryReport::read(notification);
-        if self.hear_earlier_ensemble(from, report) {
-            // Only a member that has a leader answers, which makes the sender give up its data.
-            let is_voter = true;
-            return self.notified_outside_election(parts, from, is_voter, notification);
-        }
-
         if let Some(report) = report
             && self.member.members().committed.line(from).is_some()
         {
             self.replies.record_last_report(from, report);
         }
+        if self.hear_earlier_ensemble(from, report.is_some()) {
+            // Only a member that has a leader answers, which makes the sender give up its data.
+            let is_voter = true;
+            return self.notified_outside_election(parts, from, is_voter, notification);
+        }
+
         // The notification has brought a newer configuration, which has ended the election or the leadership.
         if self.members_announced(parts, from, notification) {
             return;

@@ -46,12 +46,14 @@ pub(crate) struct HistoryReport {
     pub match_zxid: Zxid,
     /// See [`zk_jute::epochs::EpochTable::began_by_ms`].
     pub began_by_ms: Option<i64>,
+    /// The history began with an empty tree exactly at `began_by_ms`, and the sender knows of a commit in it.
+    pub began_empty: bool,
 }
 
 impl HistoryReport {
     /// A report that says nothing but its kind and its position. Every log reaches the `match_zxid` zero.
     pub(crate) const fn of(kind: HistoryKind, last_acked: LogPosition) -> Self {
-        Self { kind, last_acked, match_zxid: Zxid::ZERO, began_by_ms: None }
+        Self { kind, last_acked, match_zxid: Zxid::ZERO, began_by_ms: None, began_empty: false }
     }
 
     /// A sender that does not know how much it has counts as one with data. Otherwise empty members could begin a new ensemble
@@ -60,11 +62,12 @@ impl HistoryReport {
         self.kind == HistoryKind::Unknown || self.last_acked.1 > Zxid::ZERO
     }
 
-    /// Puts the comment `#history KIND EPOCH ZXID MATCH_ZXID [BEGAN_BY_MS]` before the configuration. A notification without a
+    /// Puts the comment `#history KIND EPOCH ZXID MATCH_ZXID [BEGAN_BY_MS [empty]]` before the configuration. A notification without a
     /// configuration gets no report.
     pub(crate) fn add_to(self, mut notification: Notification) -> Notification {
         let (word, (epoch, zxid)) = (KINDS[self.kind as usize].1, self.last_acked);
-        let began_by = self.began_by_ms.map(|began_by_ms| format!(" {began_by_ms}")).unwrap_or_default();
+        let how = if self.began_empty { " empty" } else { "" };
+        let began_by = self.began_by_ms.map(|began_by_ms| format!(" {began_by_ms}{how}")).unwrap_or_default();
         let line = format!("{PREFIX}{word} {epoch} {} {}{began_by}\n", zxid.0, self.match_zxid.0);
         notification.config = notification.config.map(|text| [line.as_bytes(), &text].concat().into());
         notification
@@ -82,7 +85,8 @@ impl HistoryReport {
         let zxid = Zxid(non_negative(words.next()?)?);
         let match_zxid = Zxid(non_negative(words.next()?)?);
         let began_by_ms = words.next().and_then(non_negative);
-        Some(Self { kind, last_acked: (epoch, zxid), match_zxid, began_by_ms })
+        let began_empty = words.next() == Some("empty");
+        Some(Self { kind, last_acked: (epoch, zxid), match_zxid, began_by_ms, began_empty })
     }
 
     /// Derives a report from the vote of a Java server. Such a member has no more than the candidate that
@@ -145,6 +149,11 @@ mod tests {
             let told = dated.add_to(vote.clone());
             assert_eq!(told.config, Some(format!("#history {word} 2 17 11 900\nversion=0").into()));
             assert_eq!(HistoryReport::read(&told), Some(dated));
+
+            let exact = HistoryReport { began_empty: true, ..dated };
+            let told = exact.add_to(vote.clone());
+            assert_eq!(told.config, Some(format!("#history {word} 2 17 11 900 empty\nversion=0").into()));
+            assert_eq!(HistoryReport::read(&told), Some(exact));
         }
     }
 }

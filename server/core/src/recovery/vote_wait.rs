@@ -5,8 +5,8 @@
 
 use zk_jute::{ServerId, Zxid};
 
-use super::voter_replies::listed;
-use super::voting::{AwaitedObserver, UnverifiedCause, VoteDecision, VoteStep};
+use super::voter_replies::{AwaitedObserver, listed};
+use super::voting::{UnverifiedCause, VoteDecision, VoteStep};
 
 /// What a member knows of the other voters in an election that has not ended.
 #[derive(Debug)]
@@ -60,8 +60,16 @@ pub(crate) struct VoteWait {
 impl VoteWait {
     const EACH: &str = "each member that waits";
 
-    /// The member has no files, and no permission to begin with an empty history.
-    pub(crate) fn without_data(attendance: Attendance) -> Self {
+    /// The member has no files, and no permission to begin with an empty history. `observer` may have more than all voters.
+    pub(crate) fn without_data(mut attendance: Attendance, observer: Option<AwaitedObserver>) -> Self {
+        match observer {
+            Some(AwaitedObserver::Newer(observer)) => {
+                return Self::for_newer_observer("this member has no data", observer, attendance);
+            }
+            Some(AwaitedObserver::Silent(observer)) => attendance.absent.push(observer),
+            None => {}
+        }
+
         let cause = "this member has no data and db.autocreate is false, so it cannot vote until it has copied the data of a leader";
         let remedy = match (attendance.absent.is_empty(), attendance.highest) {
             (true, None) => "If the ensemble is new, run `zk-server initialize` on each member".to_owned(),
@@ -124,12 +132,7 @@ impl VoteWait {
             return Some(Self::own_for(voter, text, attendance));
         }
         if let Some(AwaitedObserver::Newer(observer)) = decision.awaited_observer {
-            let text = format!(
-                "{cause}, and observer {observer} has writes that no voter has. To keep them, restore the voters from a copy of \
-                 its files. To give them up, run `zk-server trust` on {}",
-                Self::EACH
-            );
-            return Some(Self::own_for(observer, text, attendance));
+            return Some(Self::for_newer_observer(&cause, observer, attendance));
         }
         if decision.step != VoteStep::WaitForVoters {
             return None;
@@ -141,6 +144,15 @@ impl VoteWait {
         let text =
             format!("{cause}, so it waits for {}. {}", attendance.awaited(), attendance.remedy(Self::EACH));
         Some(Self::own(text, attendance))
+    }
+
+    fn for_newer_observer(cause: &str, observer: ServerId, attendance: Attendance) -> Self {
+        let text = format!(
+            "{cause}, and observer {observer} has writes that no voter has. To keep them, restore the voters from a copy of \
+             its files. To give them up, run `zk-server trust` on {}",
+            Self::EACH
+        );
+        Self::own_for(observer, text, attendance)
     }
 
     /// This member votes, but the voters in `withholding` cannot rely on their data. A person may look at any member first, so
@@ -157,14 +169,26 @@ impl VoteWait {
         Self { text, awaited: Vec::new(), is_own: false }
     }
 
-    /// This member votes, but ignores the voters in `earlier`, whose data is of an earlier ensemble.
-    pub(crate) fn beside_earlier_ensemble(earlier: &[ServerId]) -> Self {
+    /// This member ignores the voters in `earlier`, whose data is of an earlier ensemble. `is_own`: it has no vote of its own either.
+    pub(crate) fn beside_earlier_ensemble(earlier: &[ServerId], is_own: bool) -> Self {
         let members = format!("server {}", listed(earlier));
+        let remedy = if is_own {
+            format!(
+                "This member cannot rely on its own data. Start all other voters, and then run `zk-server trust` here, which gives up \
+                 only the data of {members}"
+            )
+        } else {
+            format!(
+                "Start the other voters, and do what `zk-server status` says there. If they are gone for good, stop {members}, move \
+                 version-2 away in its dataDir and its dataLogDir, start it, and do what its status says"
+            )
+        };
         let text = format!(
             "the data of {members} is from before this ensemble began empty, and would replace all writes since, so that vote does \
-             not count. Start the other voters. If they are gone for good, move version-2 away on {members}, and restart it"
+             not count. {remedy}"
         );
-        Self { text, awaited: Vec::new(), is_own: false }
+        let awaited = if is_own { earlier.to_vec() } else { Vec::new() };
+        Self { text, awaited, is_own }
     }
 
     /// A wait for a `running` member, besides the absent voters.

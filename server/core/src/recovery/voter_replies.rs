@@ -10,7 +10,7 @@
 //! | column | what it says | since | read by |
 //! |---|---|---|---|
 //! | [`ReportedHistory`] | where the voter's log ends | this member last served | [`super::voting`] |
-//! | the last report, also of an observer | whether a member without a vote has more than the voters | this member last served | [`super::voting`] |
+//! | the last report, also of an observer | whether an observer has more than the voters, or a voter is of an earlier ensemble | this member last served | [`super::voting`], and each election |
 //! | [`PolledVote`] | whom the voter follows or votes for | an admin action began its poll | [`super::action_checks`] |
 //! | the last acknowledged position | how much the voter may have acknowledged | this member found its logs damaged | the log repair |
 //! | `Candidate` | whom the voter voted for in a poll | the log repair began, or last asked the voter | the log repair |
@@ -19,13 +19,14 @@
 
 use std::collections::BTreeMap;
 
-use zk_jute::damage::LogPosition;
+use zk_jute::damage::{LogPosition, covers};
 use zk_jute::election::{Notification, PeerState};
 use zk_jute::{Epoch, ServerId, Zxid};
 
 use super::history_report::{HistoryKind, HistoryReport};
 use super::vote_flag::VoteFlag;
 use crate::config::QuorumVerifier;
+use crate::mutants::{mutant, mutate};
 use crate::time::Instant;
 
 /// A voter's reply is *confirmed* from this message on. An earlier one can show that data exists, but not that there is no more.
@@ -72,6 +73,15 @@ impl ReportedHistory {
     const fn unconfirmed(report: HistoryReport, received_at: Instant) -> Self {
         Self { report, received_at, messages: MessageCount(0), was_restored: false, has_leader: false }
     }
+}
+
+/// An observer that may have the only copy of a commit.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum AwaitedObserver {
+    /// It has reported more than any voter has.
+    Newer(ServerId),
+    /// It has sent no confirmed report, or cannot tell how much it has. A Java observer never sends one.
+    Silent(ServerId),
 }
 
 /// The last vote of a voter in the present poll.
@@ -183,6 +193,34 @@ impl VoterReplies {
         self.rows.get(&member)?.last_report
     }
 
+    /// The first of `observers` that may have a commit beyond `highest`. Its report counts at any age, because it may only be
+    /// restarting.
+    pub(crate) fn awaited_observer(
+        &self,
+        observers: &[ServerId],
+        highest: LogPosition,
+    ) -> Option<AwaitedObserver> {
+        let is_newer = |observer: &ServerId| {
+            let last = self.last_report_of(*observer);
+            last.is_some_and(|(report, _)| {
+                report.last_acked.1 > Zxid::ZERO && !covers(highest, report.last_acked)
+            })
+        };
+        let newer = observers.iter().copied().find(is_newer);
+        mutate!(mutant!("observer_with_more_ignored") => newer = None);
+
+        let has_told = |observer: &ServerId| {
+            let last = self.last_report_of(*observer);
+            last.is_some_and(|(report, messages)| {
+                messages.is_confirmed() && report.kind != HistoryKind::Unknown
+            })
+        };
+        let silent = observers.iter().copied().find(|observer| !has_told(observer));
+        mutate!(mutant!("absent_observer_ignored") => silent = None);
+
+        newer.map(AwaitedObserver::Newer).or(silent.map(AwaitedObserver::Silent))
+    }
+
     /// Records that a voter serves under a leader. Its last report stays, because that still bounds what this member has lost.
     pub(crate) fn record_has_leader(&mut self, from: ServerId, now: Instant) {
         // A voter without an earlier report gets one that names no data. This call counts no message, so that stand-in is
@@ -221,6 +259,12 @@ impl VoterReplies {
             reply.history = None;
             reply.last_report = None;
         });
+    }
+
+    pub(crate) fn forget_history_of(&mut self, voter: ServerId) {
+        if let Some(reply) = self.rows.get_mut(&voter) {
+            reply.history = None;
+        }
     }
 
     pub(crate) fn forget_reports_of_former_voters(&mut self, quorum: &QuorumVerifier) {

@@ -41,7 +41,7 @@ use zk_jute::{ServerId, Zxid};
 
 use super::data_state::VotingRule;
 use super::history_report::HistoryKind;
-use super::voter_replies::{ReportedHistory, VoterReplies};
+use super::voter_replies::{AwaitedObserver, ReportedHistory, VoterReplies};
 use crate::config::{PeerConfig, QuorumVerifier};
 use crate::mutants::{mutant, mutate};
 use crate::time::Instant;
@@ -119,14 +119,6 @@ pub(crate) struct VoteDecision {
     /// The member goes on, although nothing proves that the voters that it has heard have each commit. A disk with more may
     /// return, so the next leader must [skip epochs](zk_jute::epochs::skip_epochs).
     pub may_lose_commits: bool,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum AwaitedObserver {
-    /// It has reported more than any voter has.
-    Newer(ServerId),
-    /// It has sent no confirmed report, or cannot tell how much it has. A Java observer never sends one.
-    Silent(ServerId),
 }
 
 /// What the member does next.
@@ -209,31 +201,13 @@ pub(crate) fn decide_vote(replies: &VoterReplies, input: &VoteInput<'_>) -> Vote
     }
 }
 
-/// An observer that may have the only copy of a commit. Its report counts at any age, because it may only be restarting.
 fn awaited_observer(replies: &VoterReplies, input: &VoteInput<'_>) -> Option<AwaitedObserver> {
     let reports = RecentReports::of(replies, &input.settings, input.now);
     if intact_voters_have_each_commit(&reports, input.quorum) {
         return None;
     }
 
-    let highest = reports.highest_position(input.own);
-    let is_newer = |observer: &ServerId| {
-        let last = replies.last_report_of(*observer);
-        last.is_some_and(|(report, _)| {
-            report.last_acked.1 > Zxid::ZERO && !covers(highest, report.last_acked)
-        })
-    };
-    let newer = input.observers.iter().copied().find(is_newer);
-    mutate!(mutant!("observer_with_more_ignored") => newer = None);
-
-    let has_told = |observer: &ServerId| {
-        let last = replies.last_report_of(*observer);
-        last.is_some_and(|(report, messages)| messages.is_confirmed() && report.kind != HistoryKind::Unknown)
-    };
-    let silent = input.observers.iter().copied().find(|observer| !has_told(observer));
-    mutate!(mutant!("absent_observer_ignored") => silent = None);
-
-    newer.map(AwaitedObserver::Newer).or(silent.map(AwaitedObserver::Silent))
+    replies.awaited_observer(input.observers, reports.highest_position(input.own))
 }
 
 fn decide_among_voters(replies: &VoterReplies, input: &VoteInput<'_>) -> VoteDecision {

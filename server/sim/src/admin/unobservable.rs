@@ -20,6 +20,10 @@ pub(super) enum UnobservableFault {
     /// reported, no evidence is left to wait for. For the members this is [`Change::Empty`], after which no disk has the write.
     #[expect(dead_code, reason = "the list is complete, although no plan has this fault")]
     DataVolumesAreAbsent,
+    /// A member loses its disk and its list of members at once. It then looks like a new standalone server, and the writes that it
+    /// accepts are not those of its ensemble.
+    #[expect(dead_code, reason = "the list is complete, although no plan has this fault")]
+    DiskAndListAreLost,
     /// A person gives up writes twice, on members that have nothing in common. No member knows of both decisions, so only the
     /// clock orders them, in the steps of [`zk_jute::epochs::skip_epochs`].
     #[expect(dead_code, reason = "the list is complete, although no plan has this fault")]
