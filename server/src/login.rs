@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use anyhow::Context as _;
 use zk_core::sasl::gssapi::{GssapiClient, GssapiServer, GssapiStep, SecurityContext};
-use zk_core::sasl::{Credentials, DigestClient, DigestServer, SaslClient, SaslError, SaslServer, Service};
+use zk_core::sasl::{
+    Credentials, DigestClient, DigestServer, SaslClient, SaslError, SaslServer, Service, Users,
+};
 use zk_gssapi::{Acceptor, Account, Context, Error, Initiator, Kerberos};
 
 use crate::config::principal::PrincipalNames;
@@ -13,7 +15,7 @@ use crate::config::sasl::{ClientLoginMethod, KerberosConfig, LoginConfig, Quorum
 /// The server side of SASL: how clients or members log in to this server.
 #[derive(Clone, Debug)]
 pub enum SaslLogin {
-    Digest(Service, Arc<Credentials>),
+    Digest(Service, Arc<Users>),
     Kerberos(KerberosService),
 }
 
@@ -32,7 +34,7 @@ impl SaslLogin {
     /// The Kerberos library is missing, or has no key for the principal.
     pub fn load(config: &LoginConfig, service: Service) -> anyhow::Result<Self> {
         let KerberosConfig { principal, keytab, names } = match config {
-            LoginConfig::Digest(users) => return Ok(Self::Digest(service, users.clone())),
+            LoginConfig::Digest(users) => return Ok(Self::Digest(service, Users::new(users.clone()))),
             LoginConfig::Kerberos(config) => config,
         };
         let load = || {

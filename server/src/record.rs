@@ -354,9 +354,10 @@ const fn kind_of(reason: &CloseReason) -> EndKind {
         CloseReason::Idle(_) => EndKind::Silent,
         CloseReason::ByServer => EndKind::ByServer,
         CloseReason::NotServing | CloseReason::NoLease(_) => EndKind::NoLeader,
-        CloseReason::AuthFailed(_) | CloseReason::AuthRequired | CloseReason::PasswordRefused(_) => {
-            EndKind::LoginRefused
-        }
+        CloseReason::AuthFailed(_)
+        | CloseReason::AuthRequired
+        | CloseReason::PasswordRefused(_)
+        | CloseReason::UserRevoked(_) => EndKind::LoginRefused,
         _ => EndKind::Other,
     }
 }

@@ -116,6 +116,8 @@ pub enum Reason {
     HandshakeFailed,
     /// A Secret that members need does not exist. Running members go on, and no member can start.
     SecretMissing,
+    /// The Secret of `spec.auth` has no valid `jaas.conf`. Running members keep the last good users, and no member can start.
+    SecretInvalid,
     /// cert-manager has not issued the certificate that `issuerRef` asks for, or its Secret has no `ca.crt`.
     CertificateNotReady,
     /// The API server refuses a pod or a PVC of a member, for example because of a quota or a policy.

@@ -117,7 +117,7 @@ pub struct IssuerRef {
 #[serde(rename_all = "camelCase")]
 pub struct AuthSpec {
     /// The Secret whose key `jaas.conf` is a JAAS file, as for `java.security.auth.login.config`. The section `Server` of the file
-    /// lists the SASL users. Members read it when they start.
+    /// lists the SASL users. Members apply a change of the users without a restart.
     #[schemars(schema_with = "secret_name")]
     pub secret_name: String,
     /// Whether members refuse clients that authenticate neither with SASL nor in a way that `alsoAccept` lists.

@@ -52,6 +52,7 @@ mod revision;
 pub mod status;
 mod step;
 pub mod template;
+pub mod users;
 pub mod volumes;
 
 use std::collections::BTreeSet;
@@ -77,7 +78,7 @@ pub use crate::observation::loss::{Loss, out_of_service_command};
 pub use crate::observation::memory_limit::{MemoryRemedy, TooSmall};
 pub use crate::observation::observed::{
     AdmissionRefusal, FreeVolume, MemberServices, Node, NodeCapacity, Observed, ObservedMember, OldEnsemble,
-    OldPodEnding, Process, UpgradeDelay, Volume, VolumeLimits,
+    OldPodEnding, Process, SecretContents, UpgradeDelay, Volume, VolumeLimits,
 };
 pub use crate::observation::server_status::ServerStatus;
 pub use crate::observation::too_old::TooOld;

@@ -94,7 +94,7 @@ def test_sasl_admits_users_refuses_anonymous_clients_and_takes_a_new_password(re
     assert "sasl: admin" in reader.run(block("tasks/authentication.md", "zk cli zoo whoami"))
 
     write("jaas.conf", users.replace("APP-PASSWORD", "second"))
-    assert "done" in reader.follow("tasks/authentication.md", "Change a password")
+    reader.follow("tasks/authentication.md", "Change a password")
     reader.run("kubectl delete secret my-app-sasl\n" + block("tasks/authentication.md", "kind: Pod"))
     assert "AuthFailed" in failure(reader, block("tasks/authentication.md", "/sasl/client.conf"))
     reader.run("kubectl delete pod/sasl-client secret/my-app-sasl --now")

@@ -118,6 +118,10 @@ pub struct ServerStatus<Id = i64> {
     pub config: Option<String>,
     /// The settings that it has reloaded.
     pub reload: ReloadStatus,
+    /// The file and line of the first error, while it refuses its JAAS file and keeps the last good users. Only the log has the
+    /// cause.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub users_refused_at: Option<String>,
     /// What the admin action `heal` has set.
     pub heals_alone: bool,
     /// The availability zone that it gives to clients, or empty. None for a server that gives none.

@@ -112,6 +112,7 @@ pub(super) fn server_status(admin: &Admin, peer_status: &PeerStatus) -> ServerSt
         last_fault: admin.storage.faults.last(),
         synchronization: admin.record.synchronization(),
         reload: admin.config.live.get().reload_status.clone(),
+        users_refused_at: admin.config.sasl.refused_at.read().clone(),
         heals_alone: admin.shared.heals_alone.load(Ordering::Relaxed),
         zone: admin.config.peer.rules.keeper_extensions.then(|| admin.shared.zone.read().to_string()),
         keeper_flags_off: flags_off.map(str::to_owned),

@@ -46,7 +46,7 @@ pub use home::Home;
 pub use jvm_flags::JvmFlags;
 pub use memory::MemorySettings;
 pub use pauses::PauseConfig;
-pub use reload::FileContents;
+pub use reload::{FileContents, present_login};
 pub use reloadable::{Live, Reloadable, WordList};
 pub use secrets::{text_without_secrets, without_secrets};
 pub use settings::{AdminConfig, ClientPortConfig, Config, Following, NetConfig, StorageConfig};

@@ -1,6 +1,7 @@
 //! Reads the configuration again while the server runs.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
 use zk_core::session::{Derivation, SessionPasswords};
 
@@ -10,6 +11,7 @@ use super::follow;
 use super::properties::{self, Property, PropertyOrigin};
 use super::reloadable::Reloadable;
 use super::reloadable::{read_reloadable, values};
+use super::sasl::{LoginConfig, read_sasl};
 use super::settings::Config;
 use super::source::{Diagnostic, canonical};
 
@@ -95,6 +97,31 @@ impl FileContents {
         new.reload_status.needs_restart = needs_restart.into_iter().collect();
         if settings.errors.is_empty() { Ok((new, warnings)) } else { Err(settings.errors) }
     }
+}
+
+/// How clients log in according to the JAAS `file` as it is now, for a server that started with `config` and with such logins.
+///
+/// # Errors
+/// A start would refuse the file, or it has lost the section for clients.
+pub fn present_login(
+    sources: &Sources,
+    config: &Config,
+    file: &Path,
+) -> Result<LoginConfig, Vec<Diagnostic>> {
+    let mut all = properties_with(sources, &config.initial_text);
+    follow::split_off(&mut all);
+    let mut settings = settings_of(sources, all);
+    let sasl = read_sasl(&mut settings, config.sasl.quorum.is_some());
+    if !settings.errors.is_empty() {
+        return Err(settings.errors);
+    }
+
+    // A start tolerates this. But a file that a full disk has left empty must not lock all users out.
+    sasl.clients.ok_or_else(|| {
+        let origin = PropertyOrigin::whole(&file.display().to_string());
+        let message = "the file has lost the section with the users. If you meant that, restart the server";
+        vec![Diagnostic { origin, message: message.to_owned() }]
+    })
 }
 
 /// Why `text` is probably only a part of what was written, as after a full disk or a crash.

@@ -1,8 +1,10 @@
 //! The SASL settings: who may log in, according to the file of `java.security.auth.login.config`, and who must.
 
 use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use parking_lot::RwLock;
 use zk_core::sasl::Credentials;
 use zk_gssapi::{Account, Tickets};
 
@@ -23,6 +25,10 @@ pub struct SaslConfig {
     /// Logins of clients (section `Server`). `None`: the server answers a SASL request without a token, and the
     /// client stays unauthenticated.
     pub clients: Option<LoginConfig>,
+    /// The JAAS file with that section.
+    pub file: Option<PathBuf>,
+    /// The place of the first error, while the running server refuses a change of that file. All clones share it.
+    pub refused_at: Arc<RwLock<Option<String>>>,
     /// `quorum.auth.enableSasl`.
     pub quorum: Option<QuorumSasl>,
 }
@@ -118,7 +124,15 @@ pub(super) fn read_sasl(settings: &mut Settings, distributed: bool) -> SaslConfi
         settings.warn(settings.place(LOGIN_CONFIG), text);
     }
     sections.extend(read_sections(settings, QUORUM_LOGIN_CONFIG));
-    SaslConfig { clients, quorum: read_quorum(settings, &sections, distributed) }
+
+    // `read_sections` has reported a fault in the name.
+    let file = file_name(settings, LOGIN_CONFIG).ok().flatten().map(|name| path_of(&name).to_owned());
+    SaslConfig {
+        clients,
+        file,
+        refused_at: Arc::default(),
+        quorum: read_quorum(settings, &sections, distributed),
+    }
 }
 
 /// `None` only together with an error in `settings`.
@@ -188,21 +202,35 @@ fn read_kerberos(
     Some((principal?, option("keyTab")))
 }
 
-fn read_sections(settings: &mut Settings, key: &str) -> BTreeMap<String, Vec<Module>> {
-    let Some(file) = settings.text(key) else { return BTreeMap::new() };
+/// What `${NAME}` can stand for, in a JAAS file and in its name.
+fn jaas_properties(settings: &Settings) -> BTreeMap<String, String> {
     let mut properties = settings.java_properties.clone();
     properties.extend(settings.all());
+    properties
+}
 
-    let file = match jaas::expand(&file, &properties) {
-        Ok(file) => file,
+/// The name of the JAAS file that `key` names, if it is set.
+fn file_name(settings: &mut Settings, key: &str) -> Result<Option<String>, &'static str> {
+    let Some(name) = settings.text(key) else { return Ok(None) };
+    jaas::expand(&name, &jaas_properties(settings)).map(Some)
+}
+
+/// Java also takes a URL, and a second `=` that excludes other files.
+fn path_of(name: &str) -> &Path {
+    name.trim_start_matches('=').trim_start_matches("file:").as_ref()
+}
+
+fn read_sections(settings: &mut Settings, key: &str) -> BTreeMap<String, Vec<Module>> {
+    let file = match file_name(settings, key) {
+        Ok(Some(file)) => file,
+        Ok(None) => return BTreeMap::new(),
         Err(fault) => {
             settings.error(settings.place(key), format!("{key}: {fault}"));
             return BTreeMap::new();
         }
     };
 
-    // Java also takes a URL, and a second `=` that excludes other files.
-    let text = match read_text(file.trim_start_matches('=').trim_start_matches("file:").as_ref()) {
+    let text = match read_text(path_of(&file)) {
         Ok(text) => text,
         Err(faults) => {
             settings.errors.extend(faults);
@@ -210,7 +238,7 @@ fn read_sections(settings: &mut Settings, key: &str) -> BTreeMap<String, Vec<Mod
         }
     };
 
-    jaas::parse(&text, &properties).unwrap_or_else(|(line, fault)| {
+    jaas::parse(&text, &jaas_properties(settings)).unwrap_or_else(|(line, fault)| {
         settings.error(PropertyOrigin { source: file.into(), line }, fault.to_owned());
         BTreeMap::new()
     })

@@ -253,7 +253,7 @@ async fn a_larger_id_keeps_the_connection_it_opened_and_our_own_id_is_ignored() 
 #[tokio::test]
 async fn a_vote_that_follows_a_login_at_once_is_read() {
     let users = Arc::new(Credentials([("zk".to_owned(), "secret".to_owned())].into()));
-    let server = SaslLogin::Digest(Service::Quorum, users.clone());
+    let server = SaslLogin::Digest(Service::Quorum, zk_core::sasl::Users::new(users.clone()));
     let learner = Some(ClientLogin::Digest(Service::Quorum, users));
     let login = MemberLogin { server: server.clone(), required: true, learner };
     let Second { port, other, inputs, .. } =

@@ -20,6 +20,7 @@ pub mod stopped;
 #[cfg(test)]
 mod tests;
 mod threads;
+mod users;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -214,6 +215,7 @@ pub async fn launch(sources: Sources) -> Result<Running, StartError> {
     let questions = insight::on_socket(server.admin.clone(), server.admin_thread.clone());
     let socket_file =
         socket::start(&server.admin.config.storage.data_dir, server.admin.admin_actions.clone(), questions);
+    users::start(sources.clone(), &server.servers.client).context("reloading the users")?;
     reload::start(sources, server.servers.client.clone()).context("reloading the configuration")?;
     server.serve(ports).context("admin and metrics ports")?;
     Ok(Running { driver, lifecycle, connections, audited, socket_file, threads })

@@ -29,7 +29,7 @@ use zk_plan::template::objects::{
 };
 use zk_plan::{
     Ensemble, History, Layout, MemberId, MemberServices, Membership, Observed, PendingRestarts, Process,
-    Timestamp, member_service,
+    SecretContents, Timestamp, member_service,
 };
 use zk_probe::ProbeError;
 
@@ -87,7 +87,9 @@ impl Cluster {
 
         let must_read_unwatched = fresh || may_lack_secret(&objects.pods, now);
         let current = match unwatched.take() {
-            Some(before) if !must_read_unwatched && before.is_current(ensemble, applied) => before,
+            Some(before) if !must_read_unwatched && before.is_current(ensemble, applied) => {
+                self.with_present_users(ensemble, before).await
+            }
             before => self.read_unwatched(ensemble, applied, before.as_ref()).await?,
         };
         let unwatched = unwatched.insert(current);
@@ -109,7 +111,10 @@ impl Cluster {
             history,
             release: self.release.clone(),
             missing_secrets: unwatched.missing_secrets.clone(),
-            certificates: unwatched.certificates.wanted.clone(),
+            secrets: SecretContents {
+                users_fault: unwatched.users_fault.clone(),
+                certificates: unwatched.certificates.wanted.clone(),
+            },
             // Each member can have a Service of its own. `certificate_names` are the hosts in the certificate that clients see.
             member_services: MemberServices {
                 existing: members_with_services(ensemble, &versions),

@@ -1,5 +1,5 @@
 //! Reads objects that the operator does not watch: Secrets, which it may only read by name, the PodMonitor and the
-//! Certificates. It reads them rarely, and always before it carries out a step.
+//! Certificates. It reads them rarely, and always before it carries out a step. Only the users are read in each reconcile.
 
 use std::time::{Duration, Instant};
 
@@ -24,6 +24,8 @@ pub(super) struct UnwatchedObjects {
     pub(super) token: Option<String>,
     /// Secrets that members need and that do not exist.
     pub(super) missing_secrets: Vec<String>,
+    /// What is wrong with the Secret of `spec.auth`.
+    pub(super) users_fault: Option<String>,
     /// Whether the resource asks for the secret of session passwords, and it exists.
     pub(super) has_session_secret: bool,
     monitor: Option<ObjectVersion>,
@@ -92,6 +94,7 @@ impl Cluster {
             client_certificate_names: known.after(names, Instant::now()),
             token: secrets.get_opt(&token_secret_name(name)).await?.and_then(|secret| token(&secret)),
             missing_secrets: missing_secrets(&secrets, ensemble).await?,
+            users_fault: self.users_fault(ensemble).await?,
             has_session_secret: ensemble.spec.secret_session_passwords
                 && secrets.get_metadata_opt(&session_secret_name(name)).await?.is_some(),
             monitor,
@@ -99,6 +102,29 @@ impl Cluster {
             secrets: secrets_of(&Ensemble::from(ensemble)).into_iter().map(str::to_owned).collect(),
             at: Instant::now(),
         })
+    }
+
+    /// Reads the users again. Secret managers change them at any time, and a fault must show before a pod restarts. If the API
+    /// server does not answer, the last result stays.
+    pub(super) async fn with_present_users(
+        &self,
+        ensemble: &ZkEnsemble,
+        before: UnwatchedObjects,
+    ) -> UnwatchedObjects {
+        match self.users_fault(ensemble).await {
+            Ok(users_fault) => UnwatchedObjects { users_fault, ..before },
+            Err(_) => before,
+        }
+    }
+
+    async fn users_fault(&self, ensemble: &ZkEnsemble) -> Result<Option<String>, Error> {
+        let Some(auth) = &ensemble.spec.auth else { return Ok(None) };
+        let namespace = ensemble.metadata.namespace.as_deref().unwrap_or_default();
+        let secrets: Api<Secret> = Api::namespaced(self.client.clone(), namespace);
+        let Some(secret) = secrets.get_opt(&auth.secret_name).await? else { return Ok(None) };
+
+        let files = secret.data.unwrap_or_default();
+        Ok(zk_plan::users::fault(|key| files.get(key).map(|file| file.0.as_slice())))
     }
 }
 

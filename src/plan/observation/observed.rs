@@ -45,8 +45,8 @@ pub struct Observed {
     pub agent_runs: bool,
     /// Secrets that members need ([`crate::secrets_of`]) and that do not exist.
     pub missing_secrets: Vec<String>,
-    /// The Certificates of [`crate::issuers`], by their Secrets. Empty if the platform requests none.
-    pub certificates: BTreeMap<String, Certificate>,
+    /// What is known about the content of those that exist.
+    pub secrets: SecretContents,
     /// The operator's part of the template that members should get.
     pub release: Release,
     /// Why members keep the template of an earlier operator. None if they do not. A change of the resource that alters the
@@ -60,6 +60,15 @@ pub struct Observed {
     pub capacity: Option<NodeCapacity>,
     /// What decides whether clients can use the members' own Services.
     pub member_services: MemberServices,
+}
+
+/// What an adapter knows about the content of the members' Secrets.
+#[derive(Clone, Debug, Default)]
+pub struct SecretContents {
+    /// The [fault](crate::users::fault) in the Secret of `spec.auth`. None if it has none, or if the adapter does not look.
+    pub users_fault: Option<String>,
+    /// The Certificates of [`crate::issuers`], by their Secrets. Empty if the platform requests none.
+    pub certificates: BTreeMap<String, Certificate>,
 }
 
 /// What keeps members from their volumes, or from new ones.
@@ -157,7 +166,7 @@ impl Observed {
             nodes_off: BTreeSet::new(),
             agent_runs: false,
             missing_secrets: Vec::new(),
-            certificates: BTreeMap::new(),
+            secrets: SecretContents::default(),
             release: Release::own().clone(),
             upgrade_delay: None,
             old: OldEnsemble::default(),

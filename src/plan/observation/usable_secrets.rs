@@ -1,9 +1,9 @@
 //! Finds out whether members can start with the Secrets that the resource names, and explains to the user why not.
 //!
-//! For a Secret that the user provides, the operator checks here only that it exists. For one that it requests from cert-manager,
-//! `Observed::certificates` also says what is in it.
+//! For a Secret that the user provides, the operator checks that it exists, and for that of `spec.auth` also the syntax of the
+//! users. For one that it requests from cert-manager, `SecretContents::certificates` also says what is in it.
 
-use zk_crd::{ClientAuth, Reason};
+use zk_crd::{ClientAuth, Reason, ZkEnsemble};
 
 use super::observed::Observed;
 use crate::membership::MemberId;
@@ -13,10 +13,25 @@ use crate::template::secrets::{self, AUTHORITY, client_tls};
 use crate::template::transition::TransitionStage;
 
 impl Observed {
+    /// Why no member can start with the users in the Secret of `spec.auth`.
+    pub(crate) fn invalid_users(&self, ensemble: &ZkEnsemble) -> Option<String> {
+        let secret = &ensemble.spec.auth.as_ref()?.secret_name;
+        let fault = self.secrets.users_fault.as_ref()?;
+        Some(format!(
+            "Secret {secret} is invalid ({fault}): correct it, because members cannot start with it. Running members keep the last \
+             good users"
+        ))
+    }
+
     /// Why no member can start with `secret`.
     fn unusable_secret(&self, ensemble: &Ensemble, secret: &str) -> Option<(Reason, String)> {
+        let has_users = ensemble.spec.auth.as_ref().is_some_and(|auth| auth.secret_name == secret);
+        if has_users && let Some(why) = self.invalid_users(ensemble) {
+            return Some((Reason::SecretInvalid, why));
+        }
+
         let is_missing = self.missing_secrets.iter().any(|missing| missing == secret);
-        let Some(certificate) = self.certificates.get(secret) else {
+        let Some(certificate) = self.secrets.certificates.get(secret) else {
             if is_missing {
                 return Some((Reason::SecretMissing, secrets::missing(secret)));
             }
@@ -41,7 +56,8 @@ impl Observed {
     pub(crate) fn any_unusable_secret(&self, ensemble: &Ensemble) -> Option<(Reason, String)> {
         self.missing_secrets
             .iter()
-            .chain(self.certificates.keys())
+            .chain(self.secrets.certificates.keys())
+            .chain(ensemble.spec.auth.as_ref().map(|auth| &auth.secret_name))
             .find_map(|secret| self.unusable_secret(ensemble, secret))
     }
 
@@ -59,7 +75,7 @@ impl Observed {
     /// Why the new member `id` has to wait for a certificate. A pod reads the Secret at once when it starts, but sees a
     /// later change only after a minute.
     pub(crate) fn certificate_obstacle(&self, ensemble: &Ensemble, id: MemberId) -> Option<String> {
-        for secret in self.certificates.keys() {
+        for secret in self.secrets.certificates.keys() {
             if let Some((_, why)) = self.unusable_secret(ensemble, secret) {
                 return Some(why);
             }
@@ -68,7 +84,7 @@ impl Observed {
         // With `perMember`, the certificate for clients must also have the name of the member's own Service.
         if ensemble.spec.service.per_member.is_some()
             && let Some(tls) = client_tls(ensemble)
-            && let Some(certificate) = self.certificates.get(&tls.secret_name)
+            && let Some(certificate) = self.secrets.certificates.get(&tls.secret_name)
         {
             return certificate.lacks(&tls.secret_name, &member_service(ensemble, id));
         }
@@ -78,7 +94,7 @@ impl Observed {
     /// Why a Secret does not have the certificate that the resource asks for. Members may still be able to start with an earlier
     /// certificate in it.
     pub(crate) fn certificate_fault(&self) -> Option<(Reason, String)> {
-        for (secret, certificate) in &self.certificates {
+        for (secret, certificate) in &self.secrets.certificates {
             if let Some(fault) = &certificate.fault {
                 return Some((Reason::CertificateNotReady, fault.explain(secret)));
             }

@@ -68,6 +68,8 @@ pub enum GateClosed {
     Refused(AdmissionRefusal),
     /// The data does not fit into the memory limit of the target revision.
     TooSmall(String),
+    /// The new pod could not start with the users in the Secret of `spec.auth`.
+    InvalidUsers(String),
     /// The member's PVC is deleted, so its data would end with its pod.
     ClaimDeleted,
 }
@@ -105,7 +107,7 @@ impl GateClosed {
                     .into()
             }
             Self::Refused(refusal) => refusal.describe(names),
-            Self::TooSmall(why) => why.clone(),
+            Self::TooSmall(why) | Self::InvalidUsers(why) => why.clone(),
             Self::ClaimDeleted => {
                 "its PVC is deleted, so a restart would delete data that no quorum of the others has".into()
             }
@@ -131,6 +133,7 @@ impl GateClosed {
             | Self::Tied
             | Self::Refused(_)
             | Self::TooSmall(_)
+            | Self::InvalidUsers(_)
             | Self::ClaimDeleted
             | Self::Unconfirmed
             | Self::MismatchSeen(_) => None,
@@ -193,7 +196,7 @@ pub(crate) fn may_stop_despite_full_disks(
     one_leader(view)?;
     // This check comes before those below, because it limits the members that are down because of the operator to one.
     earlier_steps_ended(ensemble, view, observed, id, now)?;
-    target_can_start(view, observed)?;
+    target_can_start(ensemble, view, observed)?;
     consistent(&Consistency::of(view, &observed.history))?;
     same_config_version(view)?;
     settled_quorum_without(ensemble, view, observed, id, now)
@@ -282,7 +285,14 @@ fn is_back(
 }
 
 /// Whether a member that stops can be expected to come back at the target revision.
-fn target_can_start(view: &EnsembleView<'_>, observed: &Observed) -> Result<(), GateClosed> {
+fn target_can_start(
+    ensemble: &ZkEnsemble,
+    view: &EnsembleView<'_>,
+    observed: &Observed,
+) -> Result<(), GateClosed> {
+    if let Some(why) = observed.invalid_users(ensemble) {
+        return Err(GateClosed::InvalidUsers(why));
+    }
     if let Some(refusal) = observed.refusals.get(&view.target) {
         return Err(GateClosed::Refused(refusal.clone()));
     }

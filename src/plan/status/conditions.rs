@@ -16,7 +16,7 @@ use zk_crd::{ConditionType, PAUSE, Phase, Reason};
 
 use super::diagnosis::Diagnosis;
 use super::finding::{Fault, Verdict, Verdicts};
-use super::{availability, kinds, last_copy, memory, spread};
+use super::{availability, kinds, last_copy, memory, problems, spread};
 use crate::observation::history::NO_LEADER_GRACE_SECONDS;
 use crate::observation::loss::Loss;
 use crate::observation::view::{EnsembleView, MemberHealth};
@@ -325,7 +325,8 @@ fn degradation(context: &ReconcileContext<'_>, diagnosis: &Diagnosis) -> Option<
     }
 
     // Running members need the Secret only when they start again, which a failure of any node can cause.
-    if let Some(secret) = observed.any_unusable_secret(ensemble) {
+    if let Some(secret) = observed.any_unusable_secret(ensemble).or_else(|| problems::refused_users(context))
+    {
         return Some(secret.into());
     }
 

@@ -100,6 +100,7 @@ pub(super) const fn kind(reason: Reason) -> Option<ProblemKind> {
         Reason::DiskPressure => row(StorageHealthy, Detailed, Urgent, 0),
         Reason::HandshakeFailed => row(Degraded, Detailed, Urgent, 0),
         Reason::SecretMissing => row(Degraded, Detailed, Urgent, 0),
+        Reason::SecretInvalid => row(Degraded, Detailed, Urgent, 0),
         // This is also the routine state between the operator's request for a certificate and cert-manager's answer.
         Reason::CertificateNotReady => row(Degraded, Detailed, Urgent, MOMENT),
         Reason::PodRefused => row(PodsAdmitted, Check, Urgent, 0),

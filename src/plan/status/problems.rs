@@ -176,9 +176,27 @@ fn next_restart_waits(context: &ReconcileContext<'_>) -> String {
 
 fn unusable_secret(context: &ReconcileContext<'_>) -> Option<Finding> {
     let observed = context.observed;
-    let (reason, message) =
-        observed.any_unusable_secret(context.ensemble).or_else(|| observed.certificate_fault())?;
+    let (reason, message) = observed
+        .any_unusable_secret(context.ensemble)
+        .or_else(|| refused_users(context))
+        .or_else(|| observed.certificate_fault())?;
     Some(Finding::new(reason, message))
+}
+
+/// The first member that refuses its users. It finds faults that the operator's own check of the Secret does not.
+pub(super) fn refused_users(context: &ReconcileContext<'_>) -> Option<(Reason, String)> {
+    let secret = &context.ensemble.spec.auth.as_ref()?.secret_name;
+    let member = context
+        .view
+        .members
+        .iter()
+        .find(|member| member.server_status().is_some_and(|status| status.users_refused_at.is_some()))?;
+
+    let message = format!(
+        "{member} refuses the users that it has from Secret {secret}, and keeps the last good ones: its log says why. A member \
+         cannot start with that file"
+    );
+    Some((Reason::SecretInvalid, message))
 }
 
 /// The first member that has no leader, and whose handshake of TLS or SASL with another member fails.

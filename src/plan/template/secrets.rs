@@ -1,7 +1,7 @@
 //! The Secrets whose files members read, and the settings of `zoo.cfg` that name those files.
 //!
-//! Each Secret appears to a member as a directory, and members reload changed certificates by themselves. So the name of a Secret
-//! counts for the revision, and its content does not.
+//! Each Secret appears to a member as a directory, and members reload changed certificates and users by themselves. So the name of
+//! a Secret counts for the revision, and its content does not.
 //!
 //! Which Secrets a member needs depends on its stage. That has a level for TLS between members and one for session passwords,
 //! because each is switched on or off in several rollouts: see [`super::transition`].
@@ -21,7 +21,9 @@ pub const CERTIFICATE: &str = "tls.crt";
 const KEY: &str = "tls.key";
 pub const AUTHORITY: &str = "ca.crt";
 /// The login configuration in the Secret of [`SecretPurpose::Auth`].
-const LOGIN: &str = "jaas.conf";
+pub(crate) const LOGIN: &str = "jaas.conf";
+/// Its section with the users.
+pub(crate) const USERS_SECTION: &str = "Server";
 
 /// A key of `zoo.cfg` with its value.
 pub(crate) type Setting = (String, String);
@@ -245,7 +247,7 @@ fn sasl_settings(auth: &AuthSpec, directory: &str) -> Vec<Setting> {
         setting("java.security.auth.login.config", format!("{directory}/{LOGIN}")),
         // `Server` is the default. But a section that is named explicitly must exist, so a file without users stops the
         // rollout at the first member.
-        setting("sasl.serverconfig", "Server"),
+        setting("sasl.serverconfig", USERS_SECTION),
         setting("sessionRequireClientSASLAuth", auth.required && !accepts_other_logins),
     ];
 

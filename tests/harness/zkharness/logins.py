@@ -1,11 +1,17 @@
-"""An ensemble on this machine that requires the passwords of chroots, as the production example does."""
+"""An ensemble on this machine that requires the passwords of chroots, as the production example does, and SASL users."""
 
 import base64
 import hashlib
 import json
+from contextlib import AbstractContextManager
 from urllib.request import Request, urlopen
 
+from kazoo.client import KazooClient
+from kazoo.exceptions import KazooException
+from kazoo.handlers.threading import KazooTimeoutError
+
 from . import wire
+from .clients import client
 from .ports import free_port
 from .servers import Ensemble, Member
 
@@ -39,3 +45,22 @@ def logged_in(member: Member, login: str, timeout_ms: int = 20_000) -> wire.Conn
     connection = wire.Connection(member.port, timeout_ms)
     assert connection.call("auth", wire.auth("digest", login.encode()), wire.XID_AUTH).error == 0
     return connection
+
+
+def jaas(**passwords: str) -> str:
+    """A JAAS file with these users."""
+    users = " ".join(f'user_{user}="{password}"' for user, password in passwords.items())
+    return f"Server {{\n  org.apache.zookeeper.server.auth.DigestLoginModule required {users};\n}};\n"
+
+
+def sasl_client(address: str, user: str, password: str) -> AbstractContextManager[KazooClient]:
+    options = {"mechanism": "DIGEST-MD5", "username": user, "password": password}
+    return client(address, timeout=6, sasl_options=options, connection_retry={"max_tries": 2})
+
+
+def sasl_works(address: str, user: str, password: str) -> bool:
+    try:
+        with sasl_client(address, user, password) as zk:
+            return zk.exists("/") is not None
+    except (KazooException, KazooTimeoutError):
+        return False

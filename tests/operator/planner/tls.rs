@@ -285,3 +285,31 @@ fn an_old_completed_template_lets_no_stage_leave_a_member_behind() {
     fake.ensemble.status.as_mut().expect("a status").rollout.last_completed = Some(plain);
     assert_eq!(arrive(&mut fake), [TransitionLevel::Preferred, TransitionLevel::Required]);
 }
+
+/// Fault: the status stayed ready, and each member that restarted crashed.
+#[test]
+fn invalid_users_are_named_and_no_member_restarts_with_them() {
+    let auth = |secret| serde_json::from_value(serde_json::json!({ "secretName": secret })).expect("a spec");
+    let mut fake = Fake::new(ensemble(3, 0));
+    fake.spec().auth = auth("users");
+    fake.run(60);
+
+    fake.users_fault = zk_plan::users::fault(|_| Some(&b"Server { A required user_a=\"hunter2\" }"[..]));
+    let planned = fake.run(1);
+    let degraded = planned.status.condition(ConditionType::Degraded).expect("it is told");
+    assert_eq!(degraded.reason, "SecretInvalid");
+    assert!(
+        degraded.message.contains("Secret users is invalid (line 1 of jaas.conf"),
+        "{}",
+        degraded.message
+    );
+    assert!(!degraded.message.contains("hunter2"));
+
+    fake.spec().auth = auth("other");
+    fake.run(30);
+    assert!(fake.restarted().is_empty());
+    fake.users_fault =
+        zk_plan::users::fault(|_| Some(&b"Server { A required user_a=\"${of.member}\"; };"[..]));
+    fake.run(200);
+    assert_eq!(fake.restarted().len(), 3);
+}

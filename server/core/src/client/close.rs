@@ -38,6 +38,8 @@ pub enum CloseReason {
         "the password of user {0:?} has expired or is that of no chroot: give the application its present password"
     )]
     PasswordRefused(String),
+    #[error("the JAAS file no longer has the user {0:?}, or has another password for it")]
+    UserRevoked(String),
     #[error("the client looks for the ensemble {0:?}, which is not this one")]
     WrongEnsemble(String),
     #[error("request type {0} is not supported")]

@@ -143,6 +143,7 @@ impl ClientConn {
 
         // What has changed in the server since the last time slice.
         self.check_dialect();
+        self.check_sasl_login();
         self.check_lease(now);
         self.connect_if_due(now);
         self.flow.begin_round(now.mono);

@@ -58,6 +58,13 @@ impl ClientConn {
         }
     }
 
+    /// A SASL login lasts only as long as its password. The connection ends even where no login is required,
+    /// because its watches and its waiting requests have the user's permissions.
+    pub(super) fn check_sasl_login(&mut self) {
+        let Some(user) = self.identity.sasl().and_then(SaslServer::revoked_user) else { return };
+        self.refuse(CloseReason::UserRevoked(user.chars().take(USER_MAX).collect()), None);
+    }
+
     /// The reason for which a client that is not admitted is refused.
     pub(super) fn missing_login(&self) -> CloseReason {
         if !self.accepts_chroot_logins() {

@@ -5,8 +5,10 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use md5::{Digest as _, Md5};
+use parking_lot::RwLock;
 use subtle::ConstantTimeEq as _;
 
 use super::exchange::{SaslAnswer, SaslError};
@@ -18,6 +20,33 @@ pub struct Credentials(pub BTreeMap<String, String>);
 impl fmt::Debug for Credentials {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_set().entries(self.0.keys()).finish()
+    }
+}
+
+/// The users that a server accepts now. All its exchanges share them, and so see a change.
+#[derive(Debug)]
+pub struct Users {
+    credentials: RwLock<Arc<Credentials>>,
+    /// Changes with the credentials, so that a connection need not look into them for each request.
+    version: AtomicU64,
+}
+
+impl Users {
+    pub fn new(credentials: Arc<Credentials>) -> Arc<Self> {
+        Arc::new(Self { credentials: RwLock::new(credentials), version: AtomicU64::new(0) })
+    }
+
+    pub fn get(&self) -> Arc<Credentials> {
+        self.credentials.read().clone()
+    }
+
+    pub fn replace(&self, credentials: Arc<Credentials>) {
+        *self.credentials.write() = credentials;
+        self.version.fetch_add(1, Ordering::Release);
+    }
+
+    fn version(&self) -> u64 {
+        self.version.load(Ordering::Acquire)
     }
 }
 
@@ -51,9 +80,19 @@ impl Service {
 #[derive(Debug)]
 pub struct DigestServer {
     service: Service,
-    credentials: Arc<Credentials>,
+    users: Arc<Users>,
     nonce: String,
     stage: DigestStage,
+    login: Option<Login>,
+}
+
+/// What the client has proven.
+#[derive(Debug)]
+struct Login {
+    user: Arc<str>,
+    /// The last credentials that are known to have its password, and their version.
+    credentials: Arc<Credentials>,
+    version: u64,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -65,8 +104,25 @@ enum DigestStage {
 
 impl DigestServer {
     /// `nonce` must be new and hard to guess: 16 random bytes or more, as text without quotes.
-    pub const fn new(service: Service, credentials: Arc<Credentials>, nonce: String) -> Self {
-        Self { service, credentials, nonce, stage: DigestStage::First }
+    pub const fn new(service: Service, users: Arc<Users>, nonce: String) -> Self {
+        Self { service, users, nonce, stage: DigestStage::First, login: None }
+    }
+
+    /// The user that has logged in, if it has been removed since, or has got another password.
+    pub fn revoked_user(&mut self) -> Option<Arc<str>> {
+        let login = self.login.as_mut()?;
+        let version = self.users.version();
+        if version == login.version {
+            return None;
+        }
+
+        let present = self.users.get();
+        if present.0.get(&*login.user) != login.credentials.0.get(&*login.user) {
+            return Some(login.user.clone());
+        }
+        login.credentials = present;
+        login.version = version;
+        None
     }
 
     /// Takes the client's next token.
@@ -87,7 +143,7 @@ impl DigestServer {
         }
     }
 
-    fn check(&self, said: &Fields) -> Result<SaslAnswer, SaslError> {
+    fn check(&mut self, said: &Fields) -> Result<SaslAnswer, SaslError> {
         let must_be = |key: &'static str, expected: &str| match said.get(key) {
             Ok(found) if found.eq_ignore_ascii_case(expected) => Ok(()),
             Ok(_) => Err(SaslError::Mismatch(key)),
@@ -102,9 +158,13 @@ impl DigestServer {
         if said.get("qop").is_ok_and(|qop| qop != "auth") {
             return Err(SaslError::Mismatch("qop"));
         }
+
+        // The version comes first, so that a change between the two readings causes another check.
+        let version = self.users.version();
+        let credentials = self.users.get();
         let user = said.get("username")?;
         let denied = || SaslError::Denied(user.to_owned());
-        let password = self.credentials.0.get(user).ok_or_else(denied)?;
+        let password = credentials.0.get(user).ok_or_else(denied)?;
         let proof = Proof {
             user,
             password,
@@ -117,7 +177,9 @@ impl DigestServer {
         if !bool::from(proof.of(Side::Client).as_bytes().ct_eq(said.get("response")?.as_bytes())) {
             return Err(denied());
         }
+
         let token = format!("rspauth={}", proof.of(Side::Server)).into_bytes();
+        self.login = Some(Login { user: user.into(), credentials, version });
         Ok(SaslAnswer::Done { token, user: user.into() })
     }
 }
@@ -295,7 +357,7 @@ mod tests {
     }
 
     fn exchange(client: &Arc<Credentials>, server: &Arc<Credentials>) -> Result<Arc<str>, SaslError> {
-        let mut asked = DigestServer::new(Service::Quorum, server.clone(), "n\\once".to_owned());
+        let mut asked = DigestServer::new(Service::Quorum, Users::new(server.clone()), "n\\once".to_owned());
         let mut asking = DigestClient::new(Service::Quorum, client.clone(), "cnonce".to_owned());
         let SaslAnswer::Challenge(challenge) = asked.evaluate(b"")? else { panic!("done too early") };
         let challenge = String::from_utf8(challenge).expect("text").replace('\\', "\\\\");
@@ -322,7 +384,7 @@ mod tests {
     fn a_client_that_names_another_authorization_id_keeps_its_own_identity() {
         let service = Service::Client;
         let (realm, uri) = (service.realm(), service.uri());
-        let mut server = DigestServer::new(service, credentials("bob", "secret"), "n".to_owned());
+        let mut server = DigestServer::new(service, Users::new(credentials("bob", "secret")), "n".to_owned());
         assert!(matches!(server.evaluate(b""), Ok(SaslAnswer::Challenge(_))));
 
         let proof = Proof {
@@ -347,7 +409,7 @@ mod tests {
     fn nonsense_is_an_error_and_ends_the_exchange() {
         let all = credentials("bob", "secret");
         for token in ["", "=", "realm", "realm=\"x", "a=1,a=2", "realm=zk-sasl-md5", "\u{ff}"] {
-            let mut server = DigestServer::new(Service::Client, all.clone(), "nonce".to_owned());
+            let mut server = DigestServer::new(Service::Client, Users::new(all.clone()), "nonce".to_owned());
             assert!(matches!(server.evaluate(b""), Ok(SaslAnswer::Challenge(_))));
             assert!(server.evaluate(token.as_bytes()).is_err(), "{token}");
             assert_eq!(server.evaluate(b""), Err(SaslError::OutOfTurn));

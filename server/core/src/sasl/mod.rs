@@ -8,9 +8,11 @@ mod digest_md5;
 mod exchange;
 pub mod gssapi;
 
+use std::sync::Arc;
+
 use self::gssapi::{GssapiClient, GssapiServer};
 
-pub use digest_md5::{Credentials, DigestClient, DigestServer, Service};
+pub use digest_md5::{Credentials, DigestClient, DigestServer, Service, Users};
 pub use exchange::{SaslAnswer, SaslError};
 
 /// The server's side of one exchange, by the one mechanism that the configuration chose.
@@ -29,6 +31,14 @@ impl SaslServer {
         match self {
             Self::Digest(server) => server.evaluate(token),
             Self::Gssapi(server) => server.evaluate(token),
+        }
+    }
+
+    /// As [`DigestServer::revoked_user`]. The server has no list of the users of Kerberos.
+    pub fn revoked_user(&mut self) -> Option<Arc<str>> {
+        match self {
+            Self::Digest(server) => server.revoked_user(),
+            Self::Gssapi(_) => None,
         }
     }
 }

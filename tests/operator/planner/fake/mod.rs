@@ -233,6 +233,7 @@ pub(crate) struct Fake {
     files: BTreeMap<Revision, Reloaded>,
     /// Secrets that do not exist, even if the resource names them.
     pub(crate) missing_secrets: Vec<String>,
+    pub(crate) users_fault: Option<String>,
     /// What cert-manager has made of the Certificates.
     pub(crate) certificates: BTreeMap<String, Certificate>,
     /// The operator's part of the template.
@@ -335,6 +336,7 @@ impl Fake {
             toleration: 0,
             files: BTreeMap::new(),
             missing_secrets: Vec::new(),
+            users_fault: None,
             certificates: BTreeMap::new(),
             release: Release::own().clone(),
             upgrade_delay: None,

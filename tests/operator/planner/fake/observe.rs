@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use zk_member_api::EpochEnd;
 use zk_plan::{
     Digest, DiskState, Ensemble, Layout, MemberId, MemoryStatus, Node, Observed, ObservedMember, Process,
-    ResyncReport, Role, SelfCheck, ServerStatus, Zxid, secrets_of,
+    ResyncReport, Role, SecretContents, SelfCheck, ServerStatus, Zxid, secrets_of,
 };
 
 use super::{Fake, FakeMember, State};
@@ -44,7 +44,10 @@ impl Fake {
             member_services: Default::default(),
             agent_runs: self.last_copy > 0,
             missing_secrets,
-            certificates: self.certificates.clone(),
+            secrets: SecretContents {
+                users_fault: self.users_fault.clone(),
+                certificates: self.certificates.clone(),
+            },
             release: self.release.clone(),
             upgrade_delay: self.upgrade_delay.clone(),
             old: self.old_ensemble(),

@@ -6,7 +6,7 @@ use zk_jute::ErrorCode;
 
 use super::*;
 use crate::pipeline::auth::certificate_ids;
-use crate::sasl::{Credentials, DigestClient, DigestServer, SaslServer, Service};
+use crate::sasl::{Credentials, DigestClient, DigestServer, SaslServer, Service, Users};
 
 fn credentials(password: &str) -> Arc<Credentials> {
     Arc::new(Credentials([("bob".to_owned(), password.to_owned())].into()))
@@ -22,7 +22,8 @@ impl Rig {
 
     /// Logs in with `password` where `secret` is right.
     fn login(&mut self, password: &str) -> (i32, Option<Bytes>) {
-        let server = DigestServer::new(Service::Client, credentials("secret"), "nonce".to_owned());
+        let server =
+            DigestServer::new(Service::Client, Users::new(credentials("secret")), "nonce".to_owned());
         self.conn.offer_sasl(SaslServer::Digest(server));
         let mut client = DigestClient::new(Service::Client, credentials(password), "cnonce".to_owned());
         let (err, challenge) = self.sasl("");
