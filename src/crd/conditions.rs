@@ -62,6 +62,9 @@ pub enum ConditionType {
     /// `KeeperFlags` is false while a member should announce the extensions of ClickHouse Keeper to its clients, but announces
     /// none. Otherwise the condition is absent.
     KeeperFlags,
+    /// `ChrootsManaged` is false while the password of a chroot works although the operator finds no `ZkNode` for it, as after a
+    /// restore. Otherwise the condition is absent.
+    ChrootsManaged,
 }
 
 /// The reason of a condition or of a problem.
@@ -163,6 +166,8 @@ pub enum Reason {
     VotersShareZone,
     /// Voters share a node, and no other node can run one.
     TooFewNodes,
+    /// The password of a chroot works, and the operator finds no `ZkNode` for it. `status.orphanedChroots` lists such chroots.
+    ChrootOrphaned,
     /// A key of `spec.config` has no effect, because another part of the spec defeats it.
     SettingsConflict,
     /// A member announces none of the extensions of ClickHouse Keeper. The message says why.

@@ -1,4 +1,4 @@
-//! The parts of `ZkEnsemble.status` about backups, a restore and a migration.
+//! The parts of `ZkEnsemble.status` about backups, a restore, a migration and chroots.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use schemars::JsonSchema;
@@ -119,4 +119,17 @@ pub struct MigrationStatus {
     pub source_zxid: Option<String>,
     /// What you or the operator have to do next in the migration.
     pub next_step: String,
+}
+
+/// A chroot that the ensemble has a record of, and that no ZkNode manages.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
+#[serde(rename_all = "camelCase", default)]
+pub struct OrphanedChroot {
+    /// The path of the chroot.
+    pub path: String,
+    /// The last ZkNode of the chroot as `NAMESPACE/NAME`, if the record names it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub zk_node: Option<String>,
+    /// Whether the password of that ZkNode still works.
+    pub password_valid: bool,
 }

@@ -39,7 +39,7 @@ pub use bootstrap::{BootstrapSpec, OldEnsembleSpec, OldVolumesSpec, Preset, Reco
 pub use conditions::{ConditionExt, ConditionType, Reason};
 pub use config_keys::{ConfigKey, config_keys};
 pub use config_values::ValueKind;
-pub use data_status::{BackupStatus, MigrationStatus, RestoreStatus, TreeStatus};
+pub use data_status::{BackupStatus, MigrationStatus, OrphanedChroot, RestoreStatus, TreeStatus};
 pub use metadata::InheritedMetadata;
 pub use node::{NodeReclaimPolicy, ZkNode, ZkNodeSpec, ZkNodeStatus};
 pub use own_secrets::ACTS_SUFFIX;

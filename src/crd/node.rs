@@ -81,8 +81,8 @@ pub struct ZkNodeSpec {
     /// its own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limits: Option<LimitsSpec>,
-    /// What happens to the znodes when you delete the ZkNode. `Retain` keeps them, with their ACL and quota. `Delete` deletes them,
-    /// if this ZkNode created the path or has `deleteAdopted`.
+    /// What happens to the znodes when you delete the ZkNode. `Retain` keeps them, with their quota. `Delete` deletes them,
+    /// if this ZkNode created the path or has `deleteAdopted`. With both, the password stops working.
     #[serde(default)]
     pub reclaim_policy: NodeReclaimPolicy,
     /// With `reclaimPolicy: Delete`, delete the znodes even if this resource did not create the path.
@@ -153,7 +153,7 @@ pub struct LimitsSpec {
 /// What happens to the znodes when the resource is deleted.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum NodeReclaimPolicy {
-    /// They stay, with their ACL and quota.
+    /// They stay, with their quota.
     #[default]
     Retain,
     /// They are deleted, if this resource created the path or has `deleteAdopted`.

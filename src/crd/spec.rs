@@ -212,6 +212,7 @@ pub struct ZkEnsembleSpec {
     pub secret_session_passwords: bool,
 
     /// The other namespaces whose ZkNodes may use this ensemble. A ZkNode gives one application a chroot with its own credentials.
+    /// If you remove an entry, the passwords of its ZkNodes stop working, and their data stays.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 256))]
     pub tenants: Vec<Tenant>,

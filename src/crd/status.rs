@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use zk_member_api::Role;
 
 use super::conditions::{ConditionExt as _, ConditionType, Reason};
-use super::data_status::{BackupStatus, MigrationStatus, RestoreStatus};
+use super::data_status::{BackupStatus, MigrationStatus, OrphanedChroot, RestoreStatus};
 use super::words::{MemberState, Phase, RequestKind, Word};
 
 /// What the operator found.
@@ -145,6 +145,10 @@ pub struct ZkEnsembleStatus {
     /// The migration from `spec.bootstrap.ensemble`, while it is under way.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub migration: Option<MigrationStatus>,
+    /// The chroots that have no ZkNode, for example after a restore or after you have deleted it. Those with a valid password come
+    /// first. The list has at most 100 entries.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub orphaned_chroots: Vec<OrphanedChroot>,
     /// The last five elections that replaced a leader, oldest first. An entry stays when the members restart.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub elections: Vec<ElectionStatus>,

@@ -14,7 +14,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
 use zk_core::config::DigestAlgorithm;
 use zk_crd::{ConditionExt as _, Tenant, ZkEnsemble, ZkNode, ZkNodeStatus};
-use zk_member_api::{ApplicationLimits, ChrootState, Claimant};
+use zk_member_api::{ApplicationLimits, ChrootState, Claimant, Holder};
 
 use super::layout::{Layout, POD_CLIENT_PORT, POD_SECURE_PORT};
 use crate::connection::ClientHosts;
@@ -53,11 +53,19 @@ fn overlap(one: &str, other: &str) -> bool {
     within(one, other) || within(other, one)
 }
 
+/// Whether an entry in `spec.tenants` gives `path` to `namespace`.
+pub(crate) fn is_granted(ensemble: &ZkEnsemble, namespace: &str, path: &str) -> bool {
+    ensemble
+        .spec
+        .tenants
+        .iter()
+        .any(|tenant: &Tenant| tenant.namespace == namespace && within(path, &tenant.path))
+}
+
 /// A resource in the ensemble's own namespace may have any path. Another one needs an entry in `spec.tenants` that covers its path.
-fn is_allowed(node: &ZkNode, ensemble: &ZkEnsemble) -> bool {
+pub(crate) fn is_allowed(node: &ZkNode, ensemble: &ZkEnsemble) -> bool {
     let own = node.metadata.namespace.as_deref().unwrap_or_default();
-    let allows = |tenant: &Tenant| tenant.namespace == own && within(&node.spec.path, &tenant.path);
-    own == node.ensemble_namespace() || ensemble.spec.tenants.iter().any(allows)
+    own == node.ensemble_namespace() || is_granted(ensemble, own, &node.spec.path)
 }
 
 /// The ensemble of `node`, if it exists and allows the resource. A tenant does not learn which of the two is missing.
@@ -288,7 +296,20 @@ pub fn claimant(node: &ZkNode) -> Claimant {
     if is_unrecorded && let Some(Time(created)) = &metadata.creation_timestamp {
         set_up_since_ms = Some(created.as_millisecond());
     }
-    Claimant { name: format!("{namespace}/{name}"), set_up_since_ms }
+    Claimant { name: format!("{namespace}/{name}"), set_up_since_ms, holder: None }
+}
+
+/// The [`claimant`] for a request that puts the resource in force. The record then names it as the holder.
+#[must_use]
+pub fn holding_claimant(node: &ZkNode, ensemble: &ZkEnsemble, installation: &str) -> Claimant {
+    let claimant = claimant(node);
+    let holder = Holder {
+        name: claimant.name.clone(),
+        uid: node.metadata.uid.clone().unwrap_or_default(),
+        ensemble_uid: ensemble.metadata.uid.clone().unwrap_or_default(),
+        installation: Some(installation.to_owned()),
+    };
+    Claimant { holder: Some(holder), ..claimant }
 }
 
 /// The limits to send to the servers. None if the resource sets no limit.

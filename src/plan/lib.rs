@@ -45,6 +45,7 @@ mod held_template;
 mod layout;
 mod membership;
 mod observation;
+pub mod orphans;
 pub mod placement;
 mod planner_memory;
 mod reconcilers;

@@ -14,7 +14,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
 use tokio::time::timeout;
-use zk_member_api::{ChrootAnswer, ChrootRequest, Zxid};
+use zk_member_api::{ChrootAnswer, ChrootRecord, ChrootRequest, Zxid};
 
 use super::http::{MAX_ANSWER, ProbeError, Question, refusal};
 use super::tls::MemberTls;
@@ -135,6 +135,17 @@ impl AdminPort {
     pub async fn chroot(&self, request: &ChrootRequest) -> Result<ChrootAnswer, ProbeError> {
         let body = json!(request).to_string().into();
         Question { body, ..self.question(Method::POST, "/operator/chroot") }.json(SHORT).await
+    }
+
+    /// The records of all chroots.
+    ///
+    /// # Errors
+    /// The member refused, or did not answer.
+    pub async fn chroots(&self) -> Result<Vec<ChrootRecord>, ProbeError> {
+        // A thousand records exceed the limit of an ordinary answer.
+        let answer = self.send(Method::GET, "/operator/chroots", stream::empty(), SHORT).await?;
+        let read = async { Ok(serde_json::from_slice(&collect(answer, SEGMENT_MAX).await?)?) };
+        read.await.map_err(|source| ProbeError::Exchange { address: self.host.clone(), source })
     }
 
     fn question<'a>(&'a self, method: Method, path: &'a str) -> Question<'a> {

@@ -1,6 +1,8 @@
 """ZkNode, with no rights but those of the chart."""
 
+import contextlib
 import json
+import time
 
 import pytest
 from kazoo.exceptions import NoAuthError, QuotaExceededError
@@ -96,14 +98,14 @@ def test_passwords_change_and_no_resource_or_team_deletes_the_data_of_another(ch
         assert "previousPasswordValidUntil" not in status()
         assert [(reads(old, path), reads(new, path)) for path in ("/app", "/app/before", "/app/meanwhile")] == [(False, True)] * 3
 
-        # As after a restore: only the tree knows the identity, and another resource created the path.
+        # Only the tree knows the identity, and another resource created the path.
         namespace.kubectl("delete", "zknode/app", "secret/app-zookeeper")
         namespace.apply(node("restored", "/app"))
         expect(namespace, "this ZkNode took over /app", "restored")
         with logged_in(leader, credentials(namespace, "restored")) as restored:
-            assert reads(restored, "/app/before")
+            assert reads(restored, "/app/before") and not reads(new, "/app/before")
         namespace.kubectl("delete", "zknode", "restored")
-        assert reads(new, "/app/before") and {"PathAdopted", "DataRetained"} <= set(namespace.reasons("restored"))
+        assert other.get_children("/") != ["zookeeper"] and {"PathAdopted", "DataRetained"} <= set(namespace.reasons("restored"))
 
         namespace.apply(node("asked", "/app"))
         expect(namespace, READY, "asked", deleteAdopted=True)
@@ -146,6 +148,7 @@ def test_a_team_uses_the_ensemble_of_another_namespace_and_its_own_can_be_delete
     namespace.kubectl("delete", "zknode", "late")
     zoo.apply(tenants=[{"namespace": team.name, "path": "/team"}])
     with logged_in(zoo.address(), credentials(team, "app")) as zk:
+        wait_until(lambda: reads(zk, "/team/app"), 30, "the password works again", pause_s=0.5)
         zk.create("/team/app/data")
         kubectl("delete", "namespace", team.name, "--timeout=50s")
         wait_until(lambda: zk.get_children("/team") == ["platform"], 30, "the data of the team is deleted", pause_s=0.5)
@@ -161,3 +164,95 @@ def test_a_resource_can_be_deleted_after_the_namespace_of_its_ensemble(crd, name
     kubectl("delete", "namespace", owner.name, "--timeout=50s")
     namespace.kubectl("delete", "zknode", "app", "--timeout=30s")
     assert "DataRetained" in namespace.reasons("app")
+
+
+def orphans(zoo):
+    return {entry["path"]: entry["passwordValid"] for entry in zoo.status().get("orphanedChroots", [])}
+
+
+def wait_orphans(zoo, expected):
+    wait_until(lambda: orphans(zoo) == expected, 90, f"the orphans {expected}", pause_s=1)
+
+
+@pytest.mark.timeout(600)
+def test_a_password_ends_with_its_resource_its_tenant_entry_or_its_namespace(crd, namespace):
+    """Fault: the password still wrote, and the status had no trace of it."""
+    removed, deleted = Namespace("removed"), Namespace("deleted")
+    Release(namespace, f"watchNamespaces={{{namespace.name},{removed.name},{deleted.name}}}").put(CHART)
+    tenants = [{"namespace": deleted.name, "path": "/deleted"}, {"namespace": removed.name, "path": "/removed"}]
+    zoo = ZkEnsemble(namespace, replicas=1, tenants=tenants).apply().wait_rolled_out()
+    places = {"stays": namespace, "own": namespace, "removed": removed, "deleted": deleted}
+    for name, place in places.items():
+        place.apply(node(name, f"/{name}", ensembleNamespace=namespace.name, reclaimPolicy="Retain"))
+
+    with contextlib.ExitStack() as stack:
+        clients = {}
+        for name, place in places.items():
+            expect(place, READY, name)
+            clients[name] = stack.enter_context(logged_in(zoo.address(), credentials(place, name)))
+            clients[name].create(f"/{name}/data", b"kept")
+
+        namespace.kubectl("delete", "zknode", "own")
+        zoo.apply(tenants=tenants[:1])
+        kubectl("delete", "namespace", deleted.name, "--timeout=50s")
+        wait_orphans(zoo, {"/own": False, "/removed": False, "/deleted": False})
+        assert [name for name, zk in clients.items() if reads(zk, f"/{name}/data")] == ["stays"]
+        assert zoo.condition("ChrootsManaged")["status"] == "absent"
+
+        zoo.apply(tenants=tenants)
+        wait_orphans(zoo, {"/own": False, "/deleted": False})
+        assert clients["removed"].get("/removed/data")[0] == b"kept"
+    removed.delete()
+
+
+@pytest.mark.timeout(600)
+def test_no_change_of_the_operator_locks_an_application_out(crd, namespace):
+    team = Namespace("team")
+    Release(namespace, f"watchNamespaces={{{namespace.name},{team.name}}}").put(CHART)
+    narrow = Release(namespace, f"watchNamespaces={{{namespace.name}}}")
+    zoo = ZkEnsemble(namespace, replicas=1, tenants=[{"namespace": team.name, "path": "/team"}]).apply().wait_rolled_out()
+    places = {"team": team, "uninstalled": namespace, "defined": namespace}
+
+    with contextlib.ExitStack() as stack:
+        clients = {}
+        for name, place in places.items():
+            place.apply(node(name, f"/{name}", ensembleNamespace=namespace.name, reclaimPolicy="Delete" if name == "defined" else "Retain"))
+            expect(place, READY, name)
+            clients[name] = stack.enter_context(logged_in(zoo.address(), credentials(place, name)))
+
+        narrow.put(CHART)
+        wait_orphans(zoo, {"/team": True})
+        assert "/team" in zoo.wait_reason("ChrootsManaged", "ChrootOrphaned")
+
+        # A deletion of the CRD has this effect while no operator is installed.
+        narrow.remove()
+        namespace.kubectl("delete", "zknode", "uninstalled")
+        narrow.put(CHART)
+        wait_orphans(zoo, {"/team": True, "/uninstalled": True})
+
+        try:
+            kubectl("delete", "crd", "zknodes.zkensemble.dev", "--timeout=50s")
+            wait_orphans(zoo, dict.fromkeys(("/team", "/uninstalled", "/defined"), True))
+        finally:
+            kubectl("apply", "--server-side", "-f", REPO / "crds/zknodes.yaml")
+        # Two reviews find the CRD without its resources.
+        time.sleep(25)
+        assert all(reads(zk, f"/{name}") for name, zk in clients.items())
+    team.delete()
+
+
+def test_records_under_a_new_ensemble_resource_keep_their_passwords(chart, namespace):
+    """As after a restore: the data has a record, and its ZkNode has yet to be applied."""
+    zoo = ZkEnsemble(namespace, replicas=1).apply().wait_rolled_out()
+    namespace.apply(node("app", "/app", reclaimPolicy="Retain"))
+    expect(namespace, READY, "app")
+    zoo.delete()
+    namespace.kubectl("delete", "zknode", "app", "--timeout=30s")
+
+    zoo.apply().wait_rolled_out()
+    wait_orphans(zoo, {"/app": True})
+    assert "no ZkNode for /app" in namespace.zk("status")
+    with logged_in(zoo.address(), credentials(namespace, "app")) as zk:
+        assert reads(zk, "/app")
+    namespace.apply(node("app", "/app", reclaimPolicy="Retain"))
+    wait_orphans(zoo, {})

@@ -1,4 +1,4 @@
-//! The requests to `/operator/chroot`, which manage the subtree of one application.
+//! The requests to `/operator/chroot`, which manage the subtree of one application, and the answer of `/operator/chroots`.
 
 use std::collections::BTreeMap;
 
@@ -17,6 +17,60 @@ pub enum ChrootRequest {
     Ensure(Chroot),
     /// Delete a subtree and its quota, if the claimant created it.
     Reclaim(Reclaim),
+    /// End all passwords of a subtree. The data stays, and a later `Ensure` gives its password their permissions.
+    Revoke(HeldPath),
+    /// Forget the [installation](Holder::installation) of the holder. The passwords stay.
+    Release(HeldPath),
+}
+
+/// A subtree, with the holder that its record had when the operator decided. With another holder, the request does nothing.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct HeldPath {
+    pub path: String,
+    pub holder: Option<Holder>,
+}
+
+/// The resource that last put a subtree in force, and where it did so. A record travels with a backup, so this tells a resource
+/// that was deleted from one that has yet to be applied.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Holder {
+    /// `NAMESPACE/NAME`.
+    pub name: String,
+    pub uid: String,
+    /// The uid of the `ZkEnsemble`.
+    pub ensemble_uid: String,
+    /// A value that changes when the operator is uninstalled. None after the CRD of the resource was deleted.
+    pub installation: Option<String>,
+}
+
+impl Holder {
+    /// Whether it held the subtree in this `ZkEnsemble` under this installation. Only a user can have removed it then.
+    pub fn is_from(&self, ensemble_uid: &str, installation: &str) -> bool {
+        self.ensemble_uid == ensemble_uid && self.installation.as_deref() == Some(installation)
+    }
+}
+
+/// What a record says about a subtree, without its passwords.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ChrootRecord {
+    pub path: String,
+    /// `NAMESPACE/NAME` of the holder, or else of the creator.
+    pub claimant: Option<String>,
+    /// None in a stored record that names none.
+    pub holder: Option<Holder>,
+    pub passwords: PasswordState,
+}
+
+/// How far the passwords of a subtree are revoked.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum PasswordState {
+    #[default]
+    Valid,
+    /// They are no login any more, but ACLs may still name them.
+    Revoking,
+    Revoked,
 }
 
 /// The wanted state of a subtree.
@@ -55,6 +109,9 @@ pub struct Claimant {
     pub name: String,
     /// When the resource was created, in milliseconds since 1970, if it got its path without a record of the creator.
     pub set_up_since_ms: Option<i64>,
+    /// What the record should name as its holder. It is no guard, so a server that does not know it may ignore it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub holder: Option<Holder>,
 }
 
 /// The deletion of a subtree.

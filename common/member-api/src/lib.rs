@@ -23,8 +23,8 @@ mod zxid;
 
 pub use action::{AdminAction, DrainReport};
 pub use chroot::{
-    AclEntry, ApplicationLimits, Chroot, ChrootAnswer, ChrootRequest, ChrootState, Claimant,
-    PREVIOUS_PASSWORD_SECONDS, Reclaim,
+    AclEntry, ApplicationLimits, Chroot, ChrootAnswer, ChrootRecord, ChrootRequest, ChrootState, Claimant,
+    HeldPath, Holder, PREVIOUS_PASSWORD_SECONDS, PasswordState, Reclaim,
 };
 pub use member_data::MemberData;
 pub use reconfig::{ListItem, TextOrList, Version};

@@ -137,6 +137,9 @@ pub struct ServerStatus<Id = i64> {
     pub client_port: u16,
     /// Sessions of the ensemble that it knows.
     pub sessions: u64,
+    /// Whether its tree has records of chroots, which `/operator/chroots` lists.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_chroots: bool,
     /// Client connections.
     pub connections: u64,
     /// Client requests in progress.

@@ -11,6 +11,7 @@ use zk_core::peer_status::{PeerStatus, Resync, ResyncPhase, Role};
 use zk_member_api::{self as api, Digest, DiskState, ResyncReport, SelfCheck, ServerStatus, Zxid};
 
 use super::context::Admin;
+use super::operator::chroot_record::records;
 use crate::disk::status;
 
 /// Digests in the answer, apart from the present one: the newest at round zxids.
@@ -113,6 +114,7 @@ pub(super) fn server_status(admin: &Admin, peer_status: &PeerStatus) -> ServerSt
         synchronization: admin.record.synchronization(),
         reload: admin.config.live.get().reload_status.clone(),
         users_refused_at: admin.config.sasl.refused_at.read().clone(),
+        has_chroots: records(&admin.tree()).next().is_some(),
         heals_alone: admin.shared.heals_alone.load(Ordering::Relaxed),
         zone: admin.config.peer.rules.keeper_extensions.then(|| admin.shared.zone.read().to_string()),
         keeper_flags_off: flags_off.map(str::to_owned),

@@ -3,7 +3,7 @@
 use anyhow::{Context as _, anyhow, bail, ensure};
 use futures::future::join_all;
 use hyper::StatusCode;
-use k8s_openapi::api::core::v1::{ConfigMap, Namespace, Secret};
+use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::api::{Api, ListParams, Patch, PatchParams, PostParams};
 use kube::runtime::events::{Event, EventType, Recorder, Reporter};
@@ -11,7 +11,7 @@ use kube::{Resource as _, ResourceExt as _};
 use serde_json::json;
 use tracing::{info, warn};
 use zk_crd::{NodeReclaimPolicy, ZkEnsemble, ZkNode};
-use zk_member_api::{AclEntry, Chroot, ChrootAnswer, ChrootRequest, ChrootState, Reclaim};
+use zk_member_api::{AclEntry, Chroot, ChrootAnswer, ChrootRequest, ChrootState, Claimant, Reclaim};
 use zk_plan::chroot::Applied;
 use zk_plan::template::objects::{MANAGER, admin_secret, member_of_pod, token_secret_name};
 use zk_plan::{Layout, POD_ADMIN_PORT, Timestamp, chroot};
@@ -24,7 +24,7 @@ use super::{Cluster, Error, api_message, unwatched};
 /// Only a resource with `reclaimPolicy: Delete` has it.
 const FINALIZER: &str = "zkensemble.dev/delete-data";
 /// Requests of one reconcile for a deletion or a new password. Each changes thousands of znodes.
-const REQUESTS_MAX: usize = 20;
+pub(super) const REQUESTS_MAX: usize = 20;
 /// How long a terminating namespace waits for the deletion of znodes.
 const MAX_WAIT_SECONDS: i64 = 120;
 
@@ -41,7 +41,7 @@ impl Cluster {
             self.provide(node, all).await.map_err(message)
         } else if deletes
             && node.owns_path()
-            && let Err(why) = self.delete_data(node, all).await.map_err(message)
+            && let Err(why) = self.reclaim(node, all).await.map_err(message)
             && !self.gives_up(node, &why).await
         {
             Err(format!("the data is not deleted yet (to keep it, set reclaimPolicy to Retain): {why}"))
@@ -131,12 +131,6 @@ impl Cluster {
         chroot::check_path(node, ensemble, &all).map_err(|why| anyhow!(why))
     }
 
-    /// Whether Kubernetes deletes this namespace. False if the operator cannot tell.
-    pub async fn is_terminating(&self, namespace: &str) -> bool {
-        let found = Api::<Namespace>::all(self.client.clone()).get_metadata(namespace).await;
-        found.is_ok_and(|found| found.metadata.deletion_timestamp.is_some())
-    }
-
     /// Whether a reconcile would add the finalizer in a terminating namespace.
     pub async fn would_hold_namespace(&self, node: &ZkNode) -> bool {
         node.spec.reclaim_policy == NodeReclaimPolicy::Delete
@@ -187,7 +181,8 @@ impl Cluster {
         );
         let leader = self.leader(&ensemble).await?;
         let (owner, secret_version) = self.credentials(node).await?;
-        let state = self.ensure(&leader, node, &owner).await?;
+        let claimant = chroot::holding_claimant(node, &ensemble, self.installation().await?);
+        let state = self.ensure(&leader, node, wanted(node, claimant, &owner)?).await?;
         if present.filter(is_ours).and_then(|map| map.data).as_ref() != Some(&data) {
             let metadata = json!({ "name": name, "ownerReferences": [node.controller_owner_ref(&())] });
             let map = json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data });
@@ -198,9 +193,9 @@ impl Cluster {
         Ok(Applied { connection, secret_version, state, login_refusal })
     }
 
-    /// Brings the chroot to its wanted state. `owner` is `USER:PASSWORD`, of which only the hash is sent.
-    async fn ensure(&self, leader: &AdminPort, node: &ZkNode, owner: &str) -> anyhow::Result<ChrootState> {
-        let request = ChrootRequest::Ensure(wanted(node, owner)?);
+    /// Brings the chroot to its wanted state.
+    async fn ensure(&self, leader: &AdminPort, node: &ZkNode, wanted: Chroot) -> anyhow::Result<ChrootState> {
+        let request = ChrootRequest::Ensure(wanted);
         for _ in 0..REQUESTS_MAX {
             let state = send(leader, node, &request).await?.state;
             if state.unfinished {
@@ -256,6 +251,16 @@ impl Cluster {
         Ok((format!("{}:{}", value("username")?, value("password")?), secret.resource_version()))
     }
 
+    /// Deletes the data of a deleted resource, unless that goes with its CRD: the applications outlive an uninstallation.
+    async fn reclaim(&self, node: &ZkNode, all: &[&ZkNode]) -> anyhow::Result<()> {
+        if self.is_node_crd_deleted().await? {
+            let note = format!("the znodes of {} stay, because the CRD of ZkNode is deleted", node.spec.path);
+            self.warn(node, "DataRetained", note).await;
+            return Ok(());
+        }
+        self.delete_data(node, all).await
+    }
+
     async fn delete_data(&self, node: &ZkNode, all: &[&ZkNode]) -> anyhow::Result<()> {
         let ensemble = chroot::allowing(node, self.ensemble_of(node).await?).ok();
         let Some(ensemble) = ensemble.filter(|ensemble| ensemble.metadata.deletion_timestamp.is_none())
@@ -289,7 +294,7 @@ impl Cluster {
         bail!("more znodes are left")
     }
 
-    async fn leader(&self, ensemble: &ZkEnsemble) -> anyhow::Result<AdminPort> {
+    pub(super) async fn leader(&self, ensemble: &ZkEnsemble) -> anyhow::Result<AdminPort> {
         let (name, namespace) = (ensemble.name(), ensemble.namespace().unwrap_or_default());
         ensure!(
             !ensemble.reconciliation_paused(),
@@ -324,7 +329,8 @@ fn message(error: anyhow::Error) -> String {
     error.downcast().map_or_else(|error| format!("{error:#}"), |error| api_message(&error))
 }
 
-fn wanted(node: &ZkNode, owner: &str) -> anyhow::Result<Chroot> {
+/// `owner` is `USER:PASSWORD`, of which only the hash is sent.
+fn wanted(node: &ZkNode, claimant: Claimant, owner: &str) -> anyhow::Result<Chroot> {
     let entries = node.spec.acl.iter().cloned();
     let acl =
         entries.map(|entry| AclEntry { scheme: entry.scheme, id: entry.id, permissions: entry.permissions });
@@ -333,7 +339,7 @@ fn wanted(node: &ZkNode, owner: &str) -> anyhow::Result<Chroot> {
         acl: acl.collect(),
         quota: serde_json::from_value(json!(node.spec.quota))?,
         identity: chroot::identity(owner),
-        claimant: chroot::claimant(node),
+        claimant,
         previous_password_seconds: node
             .spec
             .previous_password_seconds

@@ -1,6 +1,6 @@
 //! The connection to a cluster, and what all reconciles share.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use k8s_openapi::api::core::v1::Node;
@@ -16,6 +16,10 @@ use super::name_locks::NameLocks;
 use super::upgrade_slots::UpgradeSlots;
 use crate::permissions::MissingPermissions;
 
+/// The namespaces whose deletion this process has seen. An operator with `watchNamespaces` loses its Role with a namespace, and
+/// afterwards cannot tell it from one that it no longer watches.
+pub type DeletedNamespaces = Arc<Mutex<BTreeSet<String>>>;
+
 /// The connection to one cluster.
 #[derive(Clone)]
 pub struct Cluster {
@@ -27,6 +31,8 @@ pub struct Cluster {
     pub upgrade_slots: Arc<UpgradeSlots>,
     pub(super) assigned_ids: Arc<OnceCell<bool>>,
     pub(super) names: Arc<NameLocks>,
+    pub(super) installation: Arc<OnceCell<String>>,
+    pub(super) deleted_namespaces: DeletedNamespaces,
     /// The image of the agents.
     pub(super) agent_image: String,
     /// The operator's part of the members' templates.
@@ -54,6 +60,8 @@ impl Cluster {
             upgrade_slots,
             assigned_ids: Arc::default(),
             names: Arc::default(),
+            installation: Arc::default(),
+            deleted_namespaces: Arc::default(),
             agent_image: String::new(),
             release: Release::own().clone(),
             creates_pod_monitors: true,
@@ -65,6 +73,12 @@ impl Cluster {
     #[must_use]
     pub fn with_missing_permissions(self, missing_permissions: Arc<MissingPermissions>) -> Self {
         Self { missing_permissions, ..self }
+    }
+
+    /// Shares what it sees of deleted namespaces with the controllers of other namespaces, whose ensembles they may have used.
+    #[must_use]
+    pub fn with_deleted_namespaces(self, deleted_namespaces: DeletedNamespaces) -> Self {
+        Self { deleted_namespaces, ..self }
     }
 
     /// With false, no ensemble gets a PodMonitor of its own. Beside that of the chart, it would scrape each member a second time.

@@ -39,6 +39,7 @@ mod objects;
 mod observation;
 mod observe;
 mod old_ensemble;
+mod orphans;
 mod ownership;
 mod peer_addresses;
 mod platform;
@@ -59,7 +60,7 @@ mod volume_nodes;
 
 pub use self::cache::{Cache, PAGE_SIZE};
 pub use self::chroot::has_finalizer;
-pub use self::cluster::Cluster;
+pub use self::cluster::{Cluster, DeletedNamespaces};
 pub use self::error::{Error, api_message};
 pub use self::nodes::watch_nodes;
 pub use self::object_store::ensemble_of;

@@ -10,7 +10,7 @@ impl Cluster {
     /// Tries to create a ConfigMap in a dry run. Kubernetes refuses each new object in a namespace that it deletes, also in a dry
     /// run, and names that cause. Any other answer counts as no.
     ///
-    /// This needs no right to read the namespace. The chart grants that right too, and `is_terminating` in `chroot.rs` uses it
+    /// This needs no right to read the namespace. The chart grants that right too, and `is_terminating` in `orphans.rs` uses it
     /// to answer the same question for a ZkNode.
     pub async fn is_namespace_terminating(&self, namespace: &str) -> bool {
         let metadata = ObjectMeta { generate_name: Some("zk-operator-".to_owned()), ..ObjectMeta::default() };

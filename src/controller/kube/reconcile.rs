@@ -32,6 +32,7 @@ use super::events::{Event, log_problems};
 use super::free_volumes::VolumeSearch;
 use super::lost_pods::Searches;
 use super::observation::ClusterObservation;
+use super::orphans::Reviews;
 use super::peer_addresses::SentPeerAddresses;
 use super::publish::Published;
 use super::pvcs::RefusedExpansions;
@@ -68,6 +69,8 @@ pub struct ReconcileMemory {
     peer_addresses: SentPeerAddresses,
     /// Tasks that wait for the old pod of a replaced member to answer again, and then keep it from taking part.
     searches: Searches,
+    /// The task that looks for chroots without a `ZkNode`.
+    chroot_reviews: Reviews,
     /// The last read of the kinds that have no watch, such as Secrets.
     unwatched: Option<UnwatchedObjects>,
     /// The last reconcile wanted to delete an object that it knew only from the cache. The next one reads the objects from
@@ -141,7 +144,8 @@ impl Cluster {
         let agent = run_agent(&mut agents, &observation, &mut plan).await;
         agents.remove_others().await;
 
-        let findings = AdapterFindings { refusal, agent };
+        let orphaned_chroots = memory.chroot_reviews.update(self, &ensemble, &observation.observed);
+        let findings = AdapterFindings { refusal, agent, orphaned_chroots };
         let status = plan.status(&findings, ensemble.status.as_ref());
         debug!(
             namespace = ensemble.metadata.namespace,

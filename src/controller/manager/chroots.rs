@@ -93,16 +93,19 @@ pub(super) async fn run(
 }
 
 /// Removes the finalizers as soon as `namespace` is being deleted. Kubernetes deletes the operator's Role together with the
-/// `ZkNode`s, so the operator could not remove them later.
+/// `ZkNode`s, so the operator could not remove them later. For the same reason, only this check can learn that the passwords
+/// of these `ZkNode`s must end in the ensembles of other namespaces.
 async fn guard(namespace: &str, context: &Context) {
     let cluster = &context.shared.cluster;
     loop {
         sleep(NAMESPACE_CHECK).await;
         let all = context.store.state();
         let nodes = readable(&all);
+        let needs_check =
+            nodes.iter().any(|node| has_finalizer(node) || node.ensemble_namespace() != namespace);
         // `release_nodes` first removes the finalizers, while the Role lasts. Only then does it delete the znodes that are in
         // ensembles of other namespaces. No finalizer is left to cause a retry, so after a timeout those znodes stay.
-        if nodes.iter().any(|node| has_finalizer(node))
+        if needs_check
             && timeout(CHANGING, cluster.is_terminating(namespace)).await == Ok(true)
             && timeout(RECONCILE_TIMEOUT, cluster.release_nodes(&nodes, &readable(&context.all())))
                 .await

@@ -42,7 +42,7 @@ use crate::admin;
 use crate::admin::{Access, AdminPortData, StandbyEnsembles};
 use crate::args::RunArgs;
 use crate::kube::lease::LeaderElector;
-use crate::kube::{Cache, Cluster, PAGE_SIZE, UpgradeSlots, api_message, watch_nodes};
+use crate::kube::{Cache, Cluster, DeletedNamespaces, PAGE_SIZE, UpgradeSlots, api_message, watch_nodes};
 use crate::metrics::{Metrics, Name};
 
 /// Changes within this time lead to one reconcile. It is short, because each change starts the time anew, and the restart of a
@@ -151,11 +151,13 @@ async fn run_controllers(
     // different namespaces may have paths in one ensemble.
     let upgrade_slots = Arc::new(UpgradeSlots::new(args.max_concurrent_rollouts));
     let stores = chroots::Stores::default();
+    let deleted_namespaces = DeletedNamespaces::default();
     let mut controllers = Vec::new();
     for scope in scopes(&args.namespaces) {
         let cache = Arc::new(Cache::default());
         let cluster = Cluster::new(client.clone(), nodes.clone(), cache.clone(), upgrade_slots.clone())
             .with_images(args.agent_image.clone(), args.server_image.clone())
+            .with_deleted_namespaces(deleted_namespaces.clone())
             .with_pod_monitors(!args.no_pod_monitors)
             .with_missing_permissions(report.metrics.watches.missing_permissions.clone());
         let shared = Arc::new(ControllerState {

@@ -123,8 +123,8 @@ fn while_awake(
         | ConditionType::SettingsEffective
         | ConditionType::KeeperFlags => faulty,
 
-        // These two depend on the adapter's findings, so `draft.rs` adds them.
-        ConditionType::BackupHealthy | ConditionType::Stalled => None,
+        // These depend on the adapter's findings, so `draft.rs` adds them.
+        ConditionType::BackupHealthy | ConditionType::ChrootsManaged | ConditionType::Stalled => None,
     }
 }
 

@@ -3,12 +3,13 @@
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
-use zk_crd::{ConditionType, MemberStatus, Reason, ZkEnsembleStatus};
+use zk_crd::{ConditionType, MemberStatus, OrphanedChroot, Reason, ZkEnsembleStatus};
 
 use super::finding::{Fault, Finding, Verdict, Verdicts};
 use super::{backup_health, conditions, kinds};
 use crate::agent::AgentReport;
 use crate::membership::MemberId;
+use crate::orphans;
 use crate::planner_memory::PlannerMemory;
 
 /// What only the adapter knows. The default is that it has nothing to add.
@@ -18,6 +19,8 @@ pub struct AdapterFindings {
     pub refusal: Option<Refusal>,
     /// What the agent does, if one runs.
     pub agent: Option<AgentFinding>,
+    /// The result of the last review of the chroots: see [`crate::orphans`].
+    pub orphaned_chroots: Vec<OrphanedChroot>,
 }
 
 /// Why the adapter could not carry out a step or apply an object.
@@ -88,7 +91,12 @@ impl StatusDraft {
             self.add_agent(agent, memory);
         }
 
+        if let Some(message) = orphans::describe(&adapter.orphaned_chroots) {
+            self.add_fault(&Fault::new(Reason::ChrootOrphaned, message));
+        }
+
         let mut status = memory.stored_in(self.figures);
+        status.orphaned_chroots.clone_from(&adapter.orphaned_chroots);
         status.problems = kinds::problems(self.findings, before, self.now);
         for (condition, Verdict { holds, reason, message }) in self.verdicts.0 {
             status.set(condition, (holds, reason, &message), before, Time(self.now));

@@ -127,6 +127,8 @@ pub(super) const fn kind(reason: Reason) -> Option<ProblemKind> {
         Reason::VotersShareZone => row(VotersSpread, Check, Minor, 0),
         // A cluster for development usually has fewer nodes than voters, so this problem never becomes a warning event.
         Reason::TooFewNodes => row(VotersSpread, Check, Minor, FOREVER),
+        // After a restore, the user applies the `ZkNode`s once the ensemble is ready.
+        Reason::ChrootOrphaned => row(ChrootsManaged, Adapter, Minor, START),
         Reason::SettingsConflict => row(SettingsEffective, Check, Minor, 0),
         Reason::FlagsOff => row(KeeperFlags, Check, Minor, 0),
 

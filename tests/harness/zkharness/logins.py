@@ -4,6 +4,7 @@ import base64
 import hashlib
 import json
 from contextlib import AbstractContextManager
+from typing import Any
 from urllib.request import Request, urlopen
 
 from kazoo.client import KazooClient
@@ -26,19 +27,25 @@ def chroot_request(path: str, login: str, **more: object) -> dict[str, object]:
 class Logins:
     """Create it before the members start."""
 
-    def __init__(self, ensemble: Ensemble) -> None:
+    def __init__(self, ensemble: Ensemble, required: bool = True) -> None:
         self.ensemble, self.admin_ports = ensemble, {member: free_port() for member in ensemble.members}
         for member, port in self.admin_ports.items():
             (member.directory / "token").write_text("the-token\n")
             lines = ["admin.enableServer=true", f"admin.serverPort={port}", f"admin.actsTokenFile={member.directory}/token"]
-            lines += ["enforce.auth.enabled=true", "enforce.auth.schemes=chroot", "enforceChroots=true"]
+            if required:
+                lines += ["enforce.auth.enabled=true", "enforce.auth.schemes=chroot", "enforceChroots=true"]
             member.config.write_text(member.config.read_text().replace("admin.enableServer=false", "\n".join(lines)))
 
     def give(self, path: str, login: str) -> None:
         """As the operator does for a `ZkNode`. An earlier password expires at once."""
-        body = json.dumps(chroot_request(path, login, previous_password_seconds=0)).encode()
+        self.ask("chroot", chroot_request(path, login, previous_password_seconds=0))
+
+    def ask(self, resource: str, request: object = None) -> Any:
+        """Sends a request of the operator to the leader."""
+        body = None if request is None else json.dumps(request).encode()
         headers = {"Authorization": "Bearer the-token", "Content-Type": "application/json"}
-        urlopen(Request(f"http://127.0.0.1:{self.admin_ports[self.ensemble.leader()]}/operator/chroot", body, headers), timeout=30).close()
+        with urlopen(Request(f"http://127.0.0.1:{self.admin_ports[self.ensemble.leader()]}/operator/{resource}", body, headers), timeout=30) as answer:
+            return json.load(answer)
 
 
 def logged_in(member: Member, login: str, timeout_ms: int = 20_000) -> wire.Connection:

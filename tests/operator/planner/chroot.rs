@@ -6,6 +6,7 @@ use serde_json::{from_value, json};
 use zk_crd::{ZkEnsemble, ZkNode};
 use zk_plan::Timestamp;
 use zk_plan::chroot::{CREDENTIALS_LABEL, allowing, check_path, check_secret, rival_namespaces, status};
+use zk_plan::orphans::{Evidence, Treatment};
 
 fn node() -> ZkNode {
     let spec = json!({ "ensemble": "zoo", "path": "/app" });
@@ -85,4 +86,53 @@ fn a_resource_uses_only_a_secret_that_is_marked_or_that_it_used_before() {
     edit(&mut old, "other", 2);
     edit(&mut edited_at_once, "other", 2);
     assert!(may_use(&old, "database") && !may_use(&old, "other") && !may_use(&edited_at_once, "other"));
+}
+
+/// The treatment of the record of `a/app`, which got `/team` in the ensemble `held_in` under the installation `first`.
+fn treatment(
+    held_in: Option<&str>,
+    change: impl FnOnce(&mut Evidence<'_>),
+    tenants: &[(&str, &str)],
+) -> Treatment {
+    let holder = held_in
+        .map(|uid| json!({ "name": "a/app", "uid": "1", "ensemble_uid": uid, "installation": "first" }));
+    let record = json!({ "path": "/team", "claimant": "a/app", "holder": holder, "passwords": "valid" });
+    let mut ensemble = shared(tenants);
+    ensemble.metadata.uid = Some("this".to_owned());
+
+    let nodes = [("a".to_owned(), Vec::new())].into();
+    let mut evidence = Evidence { ensemble: &ensemble, installation: "first", nodes, is_crd_deleted: false };
+    change(&mut evidence);
+    evidence.treatment(&from_value(record).expect("a record"))
+}
+
+fn with_node(evidence: &mut Evidence<'_>) {
+    let mut node = tenant("a", "/team", 1);
+    node.status = from_value(json!({ "connectionString": "zoo:2181/team" })).expect("a status");
+    evidence.nodes.insert("a".to_owned(), vec![node]);
+}
+
+/// Fault: a password outlived its ZkNode, its tenant entry and its namespace.
+#[test]
+fn a_password_ends_when_a_user_ends_the_access() {
+    let team = [("a", "/team")];
+    assert_eq!(treatment(Some("this"), with_node, &team), Treatment::Managed);
+    assert_eq!(treatment(Some("this"), |_| {}, &team), Treatment::Revoke);
+    assert_eq!(treatment(Some("this"), with_node, &[("a", "/team/narrow")]), Treatment::Revoke);
+    assert_eq!(treatment(Some("this"), |evidence| evidence.nodes.clear(), &[]), Treatment::Revoke);
+    assert_eq!(treatment(None, with_node, &[]), Treatment::Revoke, "a stored record without a holder");
+}
+
+#[test]
+fn a_password_stays_if_its_resource_is_absent_for_another_reason() {
+    let team = [("a", "/team")];
+    assert_eq!(treatment(Some("backup"), |_| {}, &team), Treatment::Report);
+    assert_eq!(treatment(Some("backup"), |_| {}, &[]), Treatment::Report);
+    assert_eq!(treatment(None, |_| {}, &team), Treatment::Report);
+    assert_eq!(treatment(Some("this"), |evidence| evidence.nodes.clear(), &team), Treatment::Report);
+    assert_eq!(
+        treatment(Some("this"), |evidence| evidence.installation = "second", &team),
+        Treatment::Report
+    );
+    assert_eq!(treatment(Some("this"), |evidence| evidence.is_crd_deleted = true, &team), Treatment::Release);
 }

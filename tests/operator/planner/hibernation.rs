@@ -66,8 +66,9 @@ fn only_a_confirmed_last_copy_leaves_the_status() {
         backup.last_archived_time = Timestamp::from_second(fake.now.as_second() - age).ok().map(Time);
         let agent = last_copy::is_confirmed(backup, &before, &observed, fake.now)
             .then_some(AgentFinding::LastCopyConfirmed);
-        fake.ensemble.status =
-            Some(planned.status(&AdapterFindings { refusal: None, agent }, Some(&planned.status)));
+        fake.ensemble.status = Some(
+            planned.status(&AdapterFindings { agent, ..AdapterFindings::default() }, Some(&planned.status)),
+        );
         let lines = summary::lines(&fake.run(100).status, "kubectl", fake.now);
         assert_eq!(
             lines.iter().any(|(_, line)| line.contains("only on the volumes")),

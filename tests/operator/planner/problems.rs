@@ -6,7 +6,7 @@ use zk_plan::status::{AdapterFindings, Refusal, summary};
 use crate::fake::{Fake, Quality, ensemble};
 
 fn refused(refusal: Refusal) -> AdapterFindings {
-    AdapterFindings { refusal: Some(refusal), agent: None }
+    AdapterFindings { refusal: Some(refusal), ..AdapterFindings::default() }
 }
 
 fn reasons(status: &ZkEnsembleStatus) -> Vec<&str> {

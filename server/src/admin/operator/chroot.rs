@@ -1,4 +1,5 @@
 //! `POST /operator/chroot`: carries out the writes that bring the subtree of one application to its wanted state.
+//! `GET /operator/chroots` lists the records.
 
 use std::time::Duration;
 
@@ -8,9 +9,9 @@ use tokio::time::timeout;
 use tracing::warn;
 use zk_core::tree::CHROOTS_NODE;
 use zk_jute::ErrorCode;
-use zk_member_api::{ChrootAnswer, ChrootRequest};
+use zk_member_api::{ChrootAnswer, ChrootRecord, ChrootRequest};
 
-use super::chroot_record::are_planted;
+use super::chroot_record::{Record, are_planted, records};
 use super::chroot_writes::{Writes, planted, writes};
 use super::refusal::{Authorized, OperatorRefusal, require_serving};
 use super::session::InternalSession;
@@ -18,6 +19,13 @@ use crate::admin::context::Admin;
 use crate::clock::wall_ms;
 
 const LIMIT: Duration = Duration::from_secs(10);
+
+pub(super) async fn list(Authorized(admin): Authorized) -> Result<Json<Vec<ChrootRecord>>, OperatorRefusal> {
+    require_serving(&admin).await?;
+    let tree = admin.tree();
+    let summaries = records(&tree).filter_map(|(path, _)| Some(Record::of_path(&tree, &path)?.summary(path)));
+    Ok(Json(summaries.collect()))
+}
 
 pub(super) async fn change(
     Authorized(admin): Authorized,

@@ -33,7 +33,7 @@ impl Identities<'_> {
     }
 
     /// `acl` with the same permissions for each valid identity, and without the expired ones. `None` if it has that.
-    fn rewritten(&self, acl: &[Acl]) -> Option<Vec<Acl>> {
+    pub(super) fn rewritten(&self, acl: &[Acl]) -> Option<Vec<Acl>> {
         let granted = |to: &dyn Fn(&Acl) -> bool| {
             let entries = acl.iter().filter(|entry| &*entry.id.scheme == "digest" && to(entry));
             entries.map(|entry| entry.perms).reduce(|all, more| all | more)

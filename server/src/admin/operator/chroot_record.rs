@@ -8,7 +8,7 @@ use zk_core::znode::path::is_under;
 use zk_jute::consts::perms;
 use zk_jute::records::Acl;
 use zk_member_api::insight::PastNode;
-use zk_member_api::{ApplicationLimits, Claimant};
+use zk_member_api::{ApplicationLimits, ChrootRecord, Claimant, Holder, PasswordState};
 
 /// Earlier identities that a record holds.
 const PREVIOUS_MAX: usize = 16;
@@ -16,6 +16,9 @@ const PREVIOUS_MAX: usize = 16;
 const VALID_MAX: usize = 4;
 /// The creator in a stored or reconstructed record that names no resource.
 const UNNAMED: &str = "";
+/// The owner of a chroot whose passwords are revoked. No password has this hash. In the ACLs, it keeps the permissions of the
+/// application for the next owner. So a revocation is a change of the password, which every version of the server understands.
+const NOBODY: &str = "zkensemble.dev/revoked:none";
 
 /// The data of the record, as JSON.
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -37,6 +40,11 @@ pub(super) struct Record {
     /// Scheme and id of the other logins in the ACL. The limits apply to them once they use the chroot.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) guests: Vec<(String, String)>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) holder: Option<Holder>,
+    /// The owner is [`NOBODY`], and ACLs may still name the revoked passwords.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_revoking: bool,
 }
 
 /// An identity that the owner has replaced.
@@ -74,7 +82,7 @@ impl Record {
 
     /// The record as `claimant` would have it: for a node that exists, or that the request creates.
     pub(super) fn claimed(tree: &DataTree, path: &str, claimant: &Claimant, now_ms: i64) -> Self {
-        let Claimant { name, set_up_since_ms } = claimant;
+        let Claimant { name, set_up_since_ms, .. } = claimant;
         let Some(node) = tree.node(path) else {
             return Self {
                 creator: Some(name.to_owned()),
@@ -126,7 +134,59 @@ impl Record {
         self.previous.truncate(PREVIOUS_MAX);
         for (index, previous) in self.previous.iter_mut().enumerate() {
             previous.expired |= index >= VALID_MAX || previous.since_ms.saturating_add(period_ms) <= now_ms;
+            previous.expired |= previous.id == NOBODY;
         }
+    }
+
+    /// Makes `holder` the holder, after [`Self::hand_to`]. If it follows a resource that a user has deleted, the passwords of that
+    /// one end, as they would have if the operator had seen the gap between the two.
+    pub(super) fn pass_to(&mut self, holder: Option<Holder>) {
+        if let (Some(old), Some(new)) = (&self.holder, &holder)
+            && let Some(installation) = &new.installation
+            && old.is_from(&new.ensemble_uid, installation)
+            && old.uid != new.uid
+        {
+            self.expire_previous();
+        }
+        self.holder = holder;
+        self.is_revoking = false;
+    }
+
+    /// Ends all passwords.
+    pub(super) fn revoke(&mut self, now_ms: i64) {
+        self.hand_to(NOBODY.to_owned(), now_ms, 0);
+        self.expire_previous();
+    }
+
+    fn expire_previous(&mut self) {
+        for previous in &mut self.previous {
+            previous.expired = true;
+        }
+    }
+
+    /// The record of `path` for a change that no resource asks for. Its passwords are logins even if the node is gone.
+    pub(super) fn unclaimed(tree: &DataTree, path: &str) -> Option<Self> {
+        let mut record = Self::of_path(tree, path)?;
+        // A write makes the record younger than the node. That must not prove a creator for a node which a client has created.
+        if tree.node(path).is_some() && Self::stored(tree, path).is_none() {
+            record.creator = None;
+        }
+        Some(record)
+    }
+
+    /// What the operator may know of the record of `path`.
+    pub(super) fn summary(self, path: String) -> ChrootRecord {
+        let passwords = if self.owner != NOBODY {
+            PasswordState::Valid
+        } else if self.is_revoking {
+            PasswordState::Revoking
+        } else {
+            PasswordState::Revoked
+        };
+
+        let creator = self.creator.filter(|creator| creator != UNNAMED);
+        let claimant = self.holder.as_ref().map(|holder| holder.name.clone()).or(creator);
+        ChrootRecord { path, claimant, holder: self.holder, passwords }
     }
 
     /// True if the time is over for the passwords from before the record.
@@ -178,7 +238,7 @@ pub(super) fn are_planted(tree: &DataTree) -> bool {
 }
 
 /// The path of each chroot, and the node of its record.
-pub(super) fn records(tree: &DataTree) -> impl Iterator<Item = (String, Node<'_>)> {
+pub(in crate::admin) fn records(tree: &DataTree) -> impl Iterator<Item = (String, Node<'_>)> {
     let names = directory(tree).into_iter().flat_map(|records| records.child_names());
     let path = |name: &str| name.replace("%2F", "/").replace("%25", "%");
     names.filter_map(move |name| Some((path(name), tree.node(&format!("{CHROOTS_NODE}/{name}"))?)))

@@ -10,7 +10,7 @@ use zk_jute::OpCode;
 use zk_jute::consts::perms;
 use zk_jute::records::Acl;
 use zk_jute::request::Request;
-use zk_member_api::{Chroot, ChrootRequest, ChrootState, PREVIOUS_PASSWORD_SECONDS, Reclaim};
+use zk_member_api::{Chroot, ChrootRequest, ChrootState, HeldPath, PREVIOUS_PASSWORD_SECONDS, Reclaim};
 
 use super::chroot_identities::Identities;
 use super::chroot_quota::{self, QUOTAS};
@@ -37,7 +37,10 @@ pub(super) fn writes(
     rules: &Rules,
     now_ms: i64,
 ) -> Result<Writes, String> {
-    let (ChrootRequest::Ensure(Chroot { path, .. }) | ChrootRequest::Reclaim(Reclaim { path, .. })) = request;
+    let (ChrootRequest::Ensure(Chroot { path, .. })
+    | ChrootRequest::Reclaim(Reclaim { path, .. })
+    | ChrootRequest::Revoke(HeldPath { path, .. })
+    | ChrootRequest::Release(HeldPath { path, .. })) = request;
     validate_path(path).map_err(|error| format!("path: {error}"))?;
     if path == "/" || top(path) == Some("zookeeper") || path.len() > PATH_MAX {
         return Err(format!(
@@ -53,7 +56,59 @@ pub(super) fn writes(
             Ok(Writes { state: ChrootState { adopted: true, ..ChrootState::default() }, ..Writes::default() })
         }
         ChrootRequest::Reclaim(_) => Ok(Writes { rest: erase(tree, path), ..Writes::default() }),
+        ChrootRequest::Revoke(held) => revoke(tree, held, now_ms),
+        ChrootRequest::Release(held) => release(tree, held),
     }
+}
+
+/// The record that the operator has decided on. None if another resource has put the chroot in force since.
+fn held_record(tree: &DataTree, held: &HeldPath) -> Option<Record> {
+    Record::unclaimed(tree, &held.path).filter(|record| record.holder == held.holder)
+}
+
+/// The other entries of the ACLs stay, also those of `spec.acl`.
+fn revoke(tree: &DataTree, held: &HeldPath, now_ms: i64) -> Result<Writes, String> {
+    let path = held.path.as_str();
+    let Some(mut record) = held_record(tree, held) else { return Ok(Writes::default()) };
+    record.revoke(now_ms);
+
+    let namesakes_expired = record.unrecorded_expired(now_ms, 0);
+    let identities = Identities { record: &record, listed: &[], namesakes_expired };
+    let mut acls = Vec::new();
+    if let Some(root) = tree.node(path)
+        && let Some(acl) = identities.rewritten(tree.acl(root))
+    {
+        acls.push(set_acl(path, acl, root.stat().aversion));
+    }
+    for (path, acl, version) in identities.changes(tree, path, BATCH) {
+        acls.push(set_acl(&path, acl, version));
+    }
+
+    // A write of an ACL can lose a race with the application. So only a request that finds nothing left ends the revocation.
+    record.is_revoking = !acls.is_empty();
+    let state = ChrootState { unfinished: record.is_revoking, ..ChrootState::default() };
+    Ok(Writes { record: replace_record(tree, path, &record)?, rest: Vec::new(), acls, state })
+}
+
+fn release(tree: &DataTree, held: &HeldPath) -> Result<Writes, String> {
+    let Some(mut record) = held_record(tree, held) else { return Ok(Writes::default()) };
+    if let Some(holder) = &mut record.holder {
+        holder.installation = None;
+    }
+    Ok(Writes { record: replace_record(tree, &held.path, &record)?, ..Writes::default() })
+}
+
+/// Changes a record that exists, if it differs. The write fails if another request has changed the record meanwhile.
+fn replace_record(tree: &DataTree, path: &str, record: &Record) -> Result<Vec<Write>, String> {
+    let place = chroot_record(path);
+    let Some(node) = tree.node(&place) else { return Ok(Vec::new()) };
+    if Record::of_path(tree, path).as_ref() == Some(record) {
+        return Ok(Vec::new());
+    }
+
+    let data = serde_json::to_vec(record).map_err(|error| error.to_string())?;
+    let version = node.stat().version;
+    Ok(vec![(OpCode::SetData, Request::SetData { path: place.into(), data: Some(data.into()), version })])
 }
 
 /// The deletion of what a client may have written in the place of the records.
@@ -79,6 +134,7 @@ fn ensure(tree: &DataTree, chroot: &Chroot, rules: &Rules, now_ms: i64) -> Resul
     let period_ms = i64::from(chroot.previous_password_seconds.unwrap_or(PREVIOUS_PASSWORD_SECONDS)) * 1000;
     let mut record = Record::claimed(tree, path, &chroot.claimant, now_ms);
     record.hand_to(acl[0].id.id.to_string(), now_ms, period_ms);
+    record.pass_to(chroot.claimant.holder.clone());
     record.limits = chroot.limits;
     let guests = acl[1..]
         .iter()

@@ -24,6 +24,7 @@ use super::context::Admin;
 pub(super) fn router() -> Router<Arc<Admin>> {
     Router::new()
         .route("/operator/chroot", post(chroot::change))
+        .route("/operator/chroots", get(chroot::list))
         .route("/operator/log", get(log::segment))
         .route("/operator/position", get(log::position))
         .route("/operator/seed", post(seed::install))
