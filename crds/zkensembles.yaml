@@ -96,7 +96,7 @@ spec:
                   secretName:
                     description: |-
                       The Secret whose key `jaas.conf` is a JAAS file, as for `java.security.auth.login.config`. The section `Server` of the file
-                      lists the SASL users. Members read it when they start.
+                      lists the SASL users. Members apply a change of the users without a restart.
                     maxLength: 253
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
@@ -4712,9 +4712,9 @@ spec:
                   message: "cannot be added or removed: logs would be left behind"
                   rule: has(self.log) == has(oldSelf.log)
               tenants:
-                description: >-
-                  The other namespaces whose ZkNodes may use this ensemble. A ZkNode gives one
-                  application a chroot with its own credentials.
+                description: |-
+                  The other namespaces whose ZkNodes may use this ensemble. A ZkNode gives one application a chroot with its own credentials.
+                  If you remove an entry, the passwords of its ZkNodes stop working, and their data stays.
                 items:
                   description: Another namespace whose ZkNodes may use the ensemble.
                   properties:
@@ -5493,6 +5493,27 @@ spec:
                 format: int64
                 nullable: true
                 type: integer
+              orphanedChroots:
+                description: |-
+                  The chroots that have no ZkNode, for example after a restore or after you have deleted it. Those with a valid password come
+                  first. The list has at most 100 entries.
+                items:
+                  description: A chroot that the ensemble has a record of, and that no ZkNode manages.
+                  properties:
+                    passwordValid:
+                      default: false
+                      description: Whether the password of that ZkNode still works.
+                      type: boolean
+                    path:
+                      default: ""
+                      description: The path of the chroot.
+                      type: string
+                    zkNode:
+                      description: The last ZkNode of the chroot as `NAMESPACE/NAME`, if the record names it.
+                      nullable: true
+                      type: string
+                  type: object
+                type: array
               problems:
                 description: >-
                   What is wrong with the ensemble, worst first. The events and the log of the

@@ -192,8 +192,8 @@ spec:
               reclaimPolicy:
                 default: Retain
                 description: |-
-                  What happens to the znodes when you delete the ZkNode. `Retain` keeps them, with their ACL and quota. `Delete` deletes them,
-                  if this ZkNode created the path or has `deleteAdopted`.
+                  What happens to the znodes when you delete the ZkNode. `Retain` keeps them, with their quota. `Delete` deletes them,
+                  if this ZkNode created the path or has `deleteAdopted`. With both, the password stops working.
                 enum:
                 - Retain
                 - Delete
