@@ -62,6 +62,9 @@ pub enum ConditionType {
     /// `KeeperFlags` is false while a member should announce the extensions of ClickHouse Keeper to its clients, but announces
     /// none. Otherwise the condition is absent.
     KeeperFlags,
+    /// `ChrootsManaged` is false while the password of a chroot works although the operator finds no `ZkNode` for it, as after a
+    /// restore. Otherwise the condition is absent.
+    ChrootsManaged,
 }
 
 /// The reason of a condition or of a problem.
@@ -116,6 +119,8 @@ pub enum Reason {
     HandshakeFailed,
     /// A Secret that members need does not exist. Running members go on, and no member can start.
     SecretMissing,
+    /// The Secret of `spec.auth` has no valid `jaas.conf`. Running members keep the last good users, and no member can start.
+    SecretInvalid,
     /// cert-manager has not issued the certificate that `issuerRef` asks for, or its Secret has no `ca.crt`.
     CertificateNotReady,
     /// The API server refuses a pod or a PVC of a member, for example because of a quota or a policy.
@@ -161,6 +166,8 @@ pub enum Reason {
     VotersShareZone,
     /// Voters share a node, and no other node can run one.
     TooFewNodes,
+    /// The password of a chroot works, and the operator finds no `ZkNode` for it. `status.orphanedChroots` lists such chroots.
+    ChrootOrphaned,
     /// A key of `spec.config` has no effect, because another part of the spec defeats it.
     SettingsConflict,
     /// A member announces none of the extensions of ClickHouse Keeper. The message says why.

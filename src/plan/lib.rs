@@ -46,6 +46,7 @@ mod held_template;
 mod layout;
 mod membership;
 mod observation;
+pub mod orphans;
 pub mod placement;
 mod planner_memory;
 mod reconcilers;
@@ -53,6 +54,7 @@ mod revision;
 pub mod status;
 mod step;
 pub mod template;
+pub mod users;
 pub mod volumes;
 
 use std::collections::BTreeSet;
@@ -78,7 +80,7 @@ pub use crate::observation::loss::{Loss, out_of_service_command};
 pub use crate::observation::memory_limit::{MemoryRemedy, TooSmall};
 pub use crate::observation::observed::{
     AdmissionRefusal, FreeVolume, MemberServices, Network, Node, NodeCapacity, Observed, ObservedMember,
-    OldEnsemble, OldPodEnding, Process, UpgradeDelay, Volume, VolumeLimits,
+    OldEnsemble, OldPodEnding, Process, SecretContents, UpgradeDelay, Volume, VolumeLimits,
 };
 pub use crate::observation::server_status::ServerStatus;
 pub use crate::observation::too_old::TooOld;

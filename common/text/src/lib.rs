@@ -1,9 +1,10 @@
-//! Text for and from people. It reads text files and secrets, escapes what users have written before it reaches a terminal or
+//! Text for and from people. It reads text files, secrets and JAAS files, escapes what users have written before it reaches a terminal or
 //! a log line, and prints tables and the help of the programs. Every program may import this crate.
 
 mod escape;
 pub mod file;
 pub mod help;
+pub mod jaas;
 mod log;
 pub mod redact;
 pub mod table;

@@ -30,7 +30,7 @@ use zk_plan::template::objects::{
 };
 use zk_plan::{
     Ensemble, History, Layout, MemberId, MemberServices, Membership, Network, Observed, PendingRestarts,
-    Policies, Process, Timestamp, member_service,
+    Policies, Process, SecretContents, Timestamp, member_service,
 };
 use zk_probe::ProbeError;
 
@@ -88,7 +88,9 @@ impl Cluster {
 
         let must_read_unwatched = fresh || may_lack_secret(&objects.pods, now);
         let current = match unwatched.take() {
-            Some(before) if !must_read_unwatched && before.is_current(ensemble, applied) => before,
+            Some(before) if !must_read_unwatched && before.is_current(ensemble, applied) => {
+                self.with_present_users(ensemble, before).await
+            }
             before => self.read_unwatched(ensemble, applied, before.as_ref()).await?,
         };
         let unwatched = unwatched.insert(current);
@@ -110,7 +112,10 @@ impl Cluster {
             history,
             release: self.release.clone(),
             missing_secrets: unwatched.missing_secrets.clone(),
-            certificates: unwatched.certificates.wanted.clone(),
+            secrets: SecretContents {
+                users_fault: unwatched.users_fault.clone(),
+                certificates: unwatched.certificates.wanted.clone(),
+            },
             network: network(ensemble, &versions, unwatched),
             ..Observed::new(layout)
         };

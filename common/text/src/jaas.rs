@@ -12,20 +12,20 @@ use std::collections::BTreeMap;
 use std::iter::Peekable;
 use std::str::CharIndices;
 
-use zk_text::file::{GARBLED, is_garbled};
+use crate::file::{GARBLED, is_garbled};
 
 /// One login module of a section, with its options.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Module {
-    pub(super) class: String,
-    pub(super) options: BTreeMap<String, String>,
+pub struct Module {
+    pub class: String,
+    pub options: BTreeMap<String, String>,
 }
 
 /// Replaces each `${NAME}` by one of `properties`. As in Java, `${{` and a `${` without an end stay.
 ///
 /// # Errors
 /// A property is not set.
-pub(super) fn expand(mut value: &str, properties: &BTreeMap<String, String>) -> Result<String, &'static str> {
+pub fn expand(mut value: &str, properties: &BTreeMap<String, String>) -> Result<String, &'static str> {
     let mut out = String::new();
     while let Some((before, rest)) = value.split_once("${")
         && let Some((name, after)) = rest.split_once('}')
@@ -45,7 +45,7 @@ pub(super) fn expand(mut value: &str, properties: &BTreeMap<String, String>) -> 
 ///
 /// # Errors
 /// The line and what is wrong there.
-pub(super) fn parse(
+pub fn parse(
     text: &str,
     properties: &BTreeMap<String, String>,
 ) -> Result<BTreeMap<String, Vec<Module>>, (usize, &'static str)> {
