@@ -78,6 +78,7 @@ const PAIRS: &[(&str, &str, &str)] = &[
     ),
     ("absent_voter_ignored", "emptied_member_waits_for_the_third", "line 14"),
     ("absent_observer_ignored", "emptied_voters_wait_for_an_absent_observer", "line 15"),
+    ("emptied_member_elects_the_earlier_ensemble", "emptied_member_ignores_an_earlier_ensemble", "line 29"),
     ("empty_members_vote_at_once", "new_ensemble_waits_for_all_voters", "expect-no-leader"),
     ("forced_vote_takes_the_next_epoch", "returning_member_undoes_no_write_after_trust", "3 lacks /since"),
     ("late_voters_epoch_forgotten", "late_voter_with_skipped_epochs_costs_one_election", "3 is looking"),
