@@ -52,9 +52,9 @@ pub enum AdminAction {
     /// Quarantine all data and begin again from a leader's snapshot. Only if the others are a quorum without this
     /// member.
     Resync { reason: Arc<str> },
-    /// Move all data to a kept history, and begin empty. Only if the others are a quorum that serves in an older epoch than that
-    /// of this member's history. The member requests this itself.
-    Yield,
+    /// Move all data to a kept history, and begin empty. Only if the others are a quorum that serves in an epoch before
+    /// `own_epoch`, which is that of this member's history when it requested this.
+    Yield { own_epoch: Epoch },
     /// Hand the leadership over to `successor`, or to the best follower, and stay in the ensemble.
     Resign { successor: Option<ServerId> },
     /// Make this snapshot the whole history of a standalone server or a new member (upstream's admin command `restore`).

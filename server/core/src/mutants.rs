@@ -116,6 +116,7 @@ pub const ALL: &[(&str, &str)] = &[
         "absent_observer_ignored",
         "voters that have lost their data go on without an observer that may have it",
     ),
+    ("yield_to_the_previous_leader", "a member that has just entered an epoch sets its intact data aside"),
     ("yield_outlives_its_cause", "a member that serves still tells others that it will give up its data"),
     ("late_voters_epoch_forgotten", "leaders step down again and again for a slow voter that skips epochs"),
     (

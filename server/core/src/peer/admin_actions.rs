@@ -89,7 +89,7 @@ impl Peer {
                 Some(why) => self.finish_action(parts, refused(why)),
                 None => self.poll_voters(parts),
             },
-            AdminAction::Yield => self.poll_voters(parts),
+            AdminAction::Yield { .. } => self.poll_voters(parts),
             AdminAction::Resign { successor } => self.resign(parts, successor),
             // A restore replaces each node, so the ACLs of all nodes must allow it to the caller's identities. No ACL applies to
             // a request without `caller`.
@@ -384,7 +384,7 @@ impl Peer {
                 self.member.journal.mark_dirty();
                 self.leave(parts, "told to begin with an empty history");
             }
-            AdminAction::Yield => {
+            AdminAction::Yield { .. } => {
                 self.finish_action(parts, Ok(ActionResult::GaveUp));
                 // A person's trust was for the old files, which move when the directory is read.
                 self.vote_recovery = VoteRecovery::default();
@@ -575,8 +575,11 @@ impl Peer {
                 }
                 (verdict, Marker::Initialize)
             }
-            AdminAction::Yield => {
-                let verdict = self.poll(has_timed_out).may_yield(self.epoch_to_yield());
+            // The member may have entered a new epoch during the poll. The answers of the leader before do not outdate it.
+            AdminAction::Yield { own_epoch } => {
+                let own_epoch = self.epoch_to_yield().min(*own_epoch);
+                mutate!(mutant!("yield_to_the_previous_leader") => own_epoch = self.epoch_to_yield());
+                let verdict = self.poll(has_timed_out).may_yield(own_epoch);
                 (verdict, Marker::GiveUp { since_ms: now.wall_ms })
             }
             _ => return,

@@ -37,7 +37,7 @@ impl Peer {
     /// A member that serves was misled by an old vote. Until its poll ends, it would tell others not to rely on its data.
     pub(super) fn drop_needless_yield(&mut self) {
         let is_yielding =
-            matches!(self.running_action, Some(PendingAction { action: AdminAction::Yield, .. }));
+            matches!(self.running_action, Some(PendingAction { action: AdminAction::Yield { .. }, .. }));
         if is_yielding && self.serves() == Some(true) && !mutant!("yield_outlives_its_cause") {
             self.drop_own_action();
         }
@@ -46,7 +46,7 @@ impl Peer {
     /// The action begins with the next role. If it is refused, the next attempt to join requests it again.
     pub(super) fn request_to_yield(&mut self) {
         if self.running_action.is_none() && !mutant!("newer_member_keeps_its_vote") {
-            let action = AdminAction::Yield;
+            let action = AdminAction::Yield { own_epoch: self.epoch_to_yield() };
             self.running_action = Some(PendingAction { id: None, action, step: ActionStep::Waiting });
         }
     }

@@ -21,7 +21,10 @@ impl PendingAction {
     /// Whether the member may lose its vote by this request. A resync replaces its data, and a fence makes it take part in
     /// nothing. Its answers to polls then say that the asker must not give up its own data in reliance on this member.
     pub(super) const fn withdraws(&self) -> bool {
-        matches!(self.action, AdminAction::Resync { .. } | AdminAction::Yield | AdminAction::Fence { .. })
+        matches!(
+            self.action,
+            AdminAction::Resync { .. } | AdminAction::Yield { .. } | AdminAction::Fence { .. }
+        )
     }
 }
 

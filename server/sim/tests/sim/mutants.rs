@@ -62,6 +62,7 @@ pub(crate) const CAUGHT_BY: &[(&str, u64)] = &[
     ("forced_vote_takes_the_next_epoch", ADMIN_SEEDS + 846),
     ("earlier_ensemble_wins", ADMIN_SEEDS + 332),
     ("observer_with_more_ignored", ADMIN_SEEDS + 6_003_764),
+    ("yield_to_the_previous_leader", 140),
     ("yield_outlives_its_cause", OUTAGE_SEEDS + 6_000_666),
     ("probe_outlives_its_role", 5_006_358),
     ("match_zxid_ignored", ADMIN_SEEDS + 953),
