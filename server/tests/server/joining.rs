@@ -40,6 +40,8 @@ fn kept_nodes(member: &Member, prefix: &str) -> usize {
     for kept in [member.data(), member.dir.join("logs")].iter().flat_map(|root| named(root, "kept-")) {
         copy(&kept, &reader.data().join("version-2"));
     }
+    // With this file, a server that had other voters would need `trust` to run standalone.
+    let _ = fs::remove_file(reader.data().join("version-2/lineage"));
     reader.spawn(&[]);
     count(&reader, prefix)
 }
