@@ -21,7 +21,7 @@ pub(crate) const CAUGHT_BY: &[(&str, u64)] = &[
     ("empty_voter_votes", 3),
     ("resyncing_votes", 108),
     ("guard_of_leader_only", 145),
-    ("guard_ignores_outstanding", 15_441),
+    ("guard_ignores_outstanding", 19_233),
     ("outvoted_member_serves", 67),
     ("copy_voids_record", ADMIN_SEEDS + 409),
     ("hard_state_ignored", 12),
