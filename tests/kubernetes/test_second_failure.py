@@ -6,7 +6,7 @@ import pytest
 from zkharness.clients import client
 from zkharness.incidents import obey, timed, wait_healed
 from zkharness.kubernetes import nodes_lost
-from zkharness.operators import WATCHES_NODES
+from zkharness.operators import READS_VOLUMES, WATCHES_NODES
 from zkharness.resources import ZkEnsemble
 from zkharness.servers import wait_until
 from zkharness.volumes import Volume
@@ -117,6 +117,7 @@ ONE_FOR_EACH_NODE = {
 }
 
 
+@READS_VOLUMES
 @pytest.mark.parametrize("restores", [False, True], ids=["first_install", "restore"])
 def test_a_quorum_begins_while_one_voter_has_never_had_a_volume(operator, namespace, tmp_path, restores):
     """Fault: nothing began until each voter had answered."""

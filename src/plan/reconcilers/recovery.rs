@@ -381,17 +381,13 @@ impl<'a> VoteWait<'a> {
             }
         }
 
-        // An observer that answers and has no more than the voters is awaited only for a moment.
+        // An observer that answers the operator may still be out of the voters' reach.
+        let observers: Vec<&MemberView<'_>> =
+            view.all().filter(|member| !member.voter && awaited.contains(&member.id)).collect();
+        absent.extend(observers.iter().map(|observer| observer.id));
         let voters_end = view.voters().filter_map(MemberView::log_end).max();
-        let awaited_observers = || view.all().filter(|member| !member.voter && awaited.contains(&member.id));
-        let newer_observer =
-            awaited_observers().find(|observer| observer.log_end() > voters_end).map(|observer| observer.id);
-        absent.extend(newer_observer);
-        absent.extend(
-            awaited_observers()
-                .filter(|observer| observer.data == MemberData::Unknown)
-                .map(|observer| observer.id),
-        );
+        let is_newer = |observer: &&MemberView<'_>| !observer.unusable() && observer.log_end() > voters_end;
+        let newer_observer = observers.into_iter().find(is_newer).map(|observer| observer.id);
 
         let missing_votes = view.membership.quorum().saturating_sub(votes);
         if absent.is_empty() || missing_votes == 0 || waiting.len() < missing_votes {
