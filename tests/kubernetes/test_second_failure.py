@@ -162,4 +162,4 @@ def test_a_new_ensemble_waits_for_a_voter_whose_pvc_may_get_a_free_volume(operat
     finally:
         namespace.kubectl("uncordon", node)
         namespace.kubectl("patch", "pv", volume, "-p", '{"spec":{"persistentVolumeReclaimPolicy":"Delete"}}')
-    wait_until(lambda: "only the volumes of" in namespace.zk("status", "zoo"), 90, "the old data is found", pause_s=1)
+    wait_until(lambda: "Only the volumes of" in namespace.zk("status", "zoo"), 90, "the old data is found", pause_s=1)
