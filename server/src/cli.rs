@@ -357,7 +357,7 @@ pub struct MembersArgs {
     /// A PEM file with the CA of the members' certificates. The command then uses only TLS, and needs no stores from zoo.cfg.
     #[arg(long, value_name = "FILE")]
     pub ca_file: Option<PathBuf>,
-    /// Send the token to other hosts even without TLS. Whoever reads the network then gets all data.
+    /// Send the token to other hosts even without TLS. A host that can read this traffic then gets the token, and so all data.
     #[arg(long)]
     pub allow_plaintext_token: bool,
     /// A backup for history, get and undelete: a copy of dataDir, or another folder with snapshots and logs. Repeat it for

@@ -162,7 +162,7 @@ impl Bootstrap<'_> {
             None => format!("{member} has yet to answer"),
             Some(FreeVolume::Named(volume)) => format!(
                 "{member} has yet to answer, and its PVC may bind to the PersistentVolume {volume}, which may have data: make its pod \
-                 start, or, if nobody needs that volume, run `kubectl delete pv {volume}`"
+                 start, or, if you do not need that volume, run `kubectl delete pv {volume}`"
             ),
             Some(FreeVolume::Unknown) => format!(
                 "{member} has yet to answer, and the operator cannot list the PersistentVolumes, so its PVC may bind to one with data: \

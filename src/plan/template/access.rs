@@ -1,7 +1,7 @@
 //! Decides who may connect to the members. `objects/network_policy.rs` renders the result. No member restarts for it.
 //!
 //! A new ensemble is closed to other namespaces. A policy that the resource does not ask for keeps two promises: it cuts off no
-//! client that an ensemble may already have, and it admits nobody whom a user's policy keeps out.
+//! client that an ensemble may already have, and it admits no peer that a user's policy denies.
 
 use std::collections::BTreeMap;
 
