@@ -25,7 +25,14 @@ pub(crate) const GROUPS: &[Group] = &[
                     "--config zoo.cfg election",
                 ],
             ),
-            Entry::new("top", &["--config zoo.cfg", "--config zoo.cfg --by path --once"]),
+            Entry::new(
+                "top",
+                &[
+                    "--config zoo.cfg",
+                    "--config zoo.cfg --by path --once",
+                    "--config zoo.cfg --lacking tls,auth",
+                ],
+            ),
             Entry::new("du", &["--config zoo.cfg", "--config zoo.cfg /clickhouse --depth 2 --sort nodes"]),
             Entry::new("locks", &["--config zoo.cfg /app/locks"]),
             Entry::new("limits", &["--config zoo.cfg"]),

@@ -1,6 +1,6 @@
 //! Counts requests by client and by path, only while a user watches.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -8,7 +8,9 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use zk_core::client::Metered;
 use zk_jute::OpCode;
-use zk_member_api::insight::{Client, PathLoad, RequestCounts};
+use zk_member_api::insight::{PathLoad, RequestCounts};
+
+use crate::net::known_client::KnownClient;
 
 const VIEWERS_MAX: usize = 4;
 /// Further clients are counted together.
@@ -16,19 +18,31 @@ const CLIENTS_MAX: usize = 16_384;
 /// At twice this number, the rarer half of the paths is forgotten.
 const PATHS_KEPT: usize = 1024;
 
-type RequestKind = (Arc<Client>, i32, String);
+type RequestKind = (Arc<KnownClient>, i32, String);
 
 /// What was counted for one viewer.
 #[derive(Debug, Default)]
 pub(crate) struct Window {
-    pub(crate) clients: HashMap<Arc<Client>, RequestCounts>,
+    pub(crate) clients: HashMap<Arc<KnownClient>, RequestCounts>,
+    /// The connections with a session that have ended.
+    pub(crate) closed: HashMap<Arc<KnownClient>, u64>,
+    /// `closed` had no place for a client.
+    pub(crate) is_cut: bool,
     paths: HashMap<RequestKind, u64>,
 }
 
 impl Window {
-    fn add(&mut self, client: &Arc<Client>, usage: RequestCounts, kind: Option<&RequestKind>) {
+    fn add_closed(&mut self, client: &Arc<KnownClient>) {
+        if self.closed.len() < CLIENTS_MAX || self.closed.contains_key(client) {
+            *self.closed.entry(client.clone()).or_default() += 1;
+        } else {
+            self.is_cut = true;
+        }
+    }
+
+    fn add(&mut self, client: &Arc<KnownClient>, usage: RequestCounts, kind: Option<&RequestKind>) {
         let has_place = self.clients.len() < CLIENTS_MAX || self.clients.contains_key(client);
-        let others = || Arc::new(Client { address: "(others)".to_owned(), identity: String::new() });
+        let others = || Arc::new(KnownClient::others());
         *self.clients.entry(if has_place { client.clone() } else { others() }).or_default() += usage;
         let Some(kind) = kind else { return };
         // The sample stands for all requests of its round.
@@ -43,11 +57,17 @@ impl Window {
         }
     }
 
-    pub(crate) fn paths(&self) -> Vec<PathLoad> {
-        let load = |((client, op, path), requests): (&RequestKind, &u64)| {
+    pub(crate) fn paths(&self, chroot_logins: &HashSet<String>) -> Vec<PathLoad> {
+        let load = |((known, op, path), requests): (&RequestKind, &u64)| {
             let mut operation = OpCode::from_i32(*op).map(|op| format!("{op:?}")).unwrap_or_default();
             operation.get_mut(..1).into_iter().for_each(str::make_ascii_lowercase);
-            PathLoad { client: Client::clone(client), operation, path: path.clone(), requests: *requests }
+            PathLoad {
+                client: known.client.clone(),
+                protection: known.protection(chroot_logins),
+                operation,
+                path: path.clone(),
+                requests: *requests,
+            }
         };
         self.paths.iter().map(load).collect()
     }
@@ -96,7 +116,11 @@ impl Viewers {
         self.any.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn add(&self, client: &Arc<Client>, round: Metered) {
+    pub(crate) fn add_closed(&self, client: &Arc<KnownClient>) {
+        self.windows.lock().values_mut().for_each(|window| window.add_closed(client));
+    }
+
+    pub(crate) fn add(&self, client: &Arc<KnownClient>, round: Metered) {
         let Metered { reads, writes, bytes_in, bytes_out, sample } = round;
         let kind = sample.map(|(op, path)| (client.clone(), op as i32, pattern(&path)));
         let usage = RequestCounts { reads, writes, bytes_in, bytes_out };
@@ -133,8 +157,19 @@ mod tests {
     }
 
     #[test]
+    fn a_window_tells_that_it_has_left_out_a_client() {
+        let client = |number: u32| Arc::new(KnownClient::new(number.to_be_bytes().into(), false, &[]));
+        let mut window = Window::default();
+        (0..).take(CLIENTS_MAX).chain([0]).for_each(|number| window.add_closed(&client(number)));
+        assert!(!window.is_cut);
+
+        window.add_closed(&client(u32::MAX));
+        assert_eq!((window.is_cut, window.closed.len()), (true, CLIENTS_MAX));
+    }
+
+    #[test]
     fn a_frequent_path_outlasts_any_number_of_rare_ones() {
-        let (mut window, client) = (Window::default(), Arc::<Client>::default());
+        let (mut window, client) = (Window::default(), Arc::<KnownClient>::default());
         for number in 0..50_000 {
             let path = if number % 100 < 2 { "/hot".to_owned() } else { format!("/{number}") };
             window.add(
@@ -143,7 +178,7 @@ mod tests {
                 Some(&(client.clone(), 4, path)),
             );
         }
-        let paths = window.paths();
+        let paths = window.paths(&HashSet::new());
         assert!(paths.len() < 2 * PATHS_KEPT);
         let hot = paths.iter().find(|load| load.path == "/hot").expect("kept");
         assert_eq!((hot.operation.as_str(), hot.requests), ("getData", 1000));

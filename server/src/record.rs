@@ -337,7 +337,7 @@ fn connection(view: &ConnView, session: HexSessionId, end: Option<ConnectionEnd>
     let uptime_ms = |at: zk_core::time::Instant| at.0 / 1_000_000;
     Some(Connection {
         session,
-        client: view.client().as_ref().clone(),
+        client: view.client().client.clone(),
         port: view.remote.port(),
         timeout_ms: info.timeout_ms.max(0).unsigned_abs().into(),
         accepted: view.was_accepted(),

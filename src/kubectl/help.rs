@@ -8,7 +8,10 @@ pub(super) const GROUPS: &[Group] = &[
         &[
             Entry::new("status", &["zoo", "-A -o json"]),
             Entry::new("why", &["zoo session", "zoo session 0x2000a41b7c30007", "zoo election"]),
-            Entry::new("top", &["zoo", "zoo --by path --once"]),
+            Entry::new(
+                "top",
+                &["zoo", "zoo --by path --once", "zoo --lacking tls,auth --also-accept ZkNode"],
+            ),
             Entry::new("du", &["zoo", "zoo /clickhouse --depth 2 --sort nodes"]),
             Entry::new("locks", &["zoo /app/locks"]),
             Entry::new("limits", &["zoo"]),

@@ -92,6 +92,8 @@ def troubleshoot(reader: Reader, zoo: ZkEnsemble) -> None:
         assert "cause: " in reader.follow("troubleshooting/incidents.md", "A killed leader")
         assert "/shop/tasks" in reader.follow("troubleshooting/incidents.md", "A leak of znodes")
         assert "CONNECTIONS" in reader.follow("troubleshooting/incidents.md", "A flooding client")
+        lacking = block("troubleshooting/incidents.md", "--lacking").strip()
+        assert re.search("no +none +tls,auth", reader.run(f"{lacking} || test $? = 1"))
         assert re.search("/jobs/locks/export +holds", reader.follow("troubleshooting/incidents.md", "A forgotten lock"))
         assert re.search("(?s)would create.*host=db-6", reader.follow("troubleshooting/incidents.md", "A mistaken deleteall"))
         assert "TARGET" in reader.follow("troubleshooting/incidents.md", "Uneven connections")

@@ -43,7 +43,8 @@ pub enum Incident<T: Args> {
     },
     /// Show which clients, identities and paths cause the load.
     ///
-    /// In a terminal, the command repeats its measurement until you press Ctrl-C.
+    /// It also shows whether each client uses TLS, and how it has authenticated. In a terminal, the command repeats its
+    /// measurement until you press Ctrl-C.
     Top {
         #[command(flatten)]
         target: T,
@@ -217,6 +218,35 @@ pub struct TopArgs {
     /// End after one measurement. Without a terminal, the command always does so.
     #[arg(long)]
     pub(crate) once: bool,
+    /// List all clients that you would shut out by requiring TLS or authentication, also idle ones, and end. The exit code is 0
+    /// only if the command could check all members and found no such client.
+    #[arg(long, value_enum, value_delimiter = ',', value_name = "WHAT", conflicts_with_all = ["by", "limit"])]
+    pub(crate) lacking: Vec<Requirement>,
+    /// With --lacking auth, the methods that count beside SASL, as in spec.auth.alsoAccept.
+    #[arg(
+        long,
+        value_enum,
+        value_delimiter = ',',
+        value_name = "METHOD",
+        ignore_case = true,
+        requires = "lacking"
+    )]
+    pub(crate) also_accept: Vec<AlsoAccept>,
+}
+
+/// What an ensemble can require of its clients.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Requirement {
+    Tls,
+    Auth,
+}
+
+/// The values of `spec.auth.alsoAccept`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+#[value(rename_all = "verbatim")]
+pub(crate) enum AlsoAccept {
+    ZkNode,
+    Certificate,
 }
 
 /// The rows of `top`.

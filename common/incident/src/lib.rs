@@ -8,6 +8,7 @@ mod du;
 mod election;
 mod ensemble;
 mod history;
+mod lacking;
 mod locks;
 mod moment;
 mod past;
@@ -27,7 +28,8 @@ use self::args::Subject;
 use self::query::MemberQuery;
 
 impl<T: clap::Args> Incident<T> {
-    /// Runs the command, and prints its result. Returns false if `diff` has found a difference or could not read a member.
+    /// Runs the command, and prints its result. Returns false if `diff` or `top --lacking` has found something, or could not
+    /// read a member.
     ///
     /// # Errors
     /// Why there is no result, for the user at the terminal.
@@ -43,6 +45,7 @@ impl<T: clap::Args> Incident<T> {
             }
             Self::Diff { args, .. } => diff::run(&query, args).await,
             Self::Du { args, .. } => du::run(&query, args).await,
+            Self::Top { args, .. } if !args.lacking.is_empty() => lacking::run(&query, args).await,
             Self::Top { args, .. } => return top::run(query, args, as_json).await.map(|()| true),
             Self::Limits { .. } => top::limits(&query).await,
             Self::Locks { path, .. } => locks::run(&query, path).await,

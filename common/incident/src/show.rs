@@ -5,7 +5,7 @@ use std::io::{IsTerminal as _, Write as _, stderr, stdout};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use serde_json::{Value, json};
-use zk_member_api::insight::Client;
+use zk_member_api::insight::{AuthMethod, Client, Protection};
 use zk_text::{Json, Lines, Plain, table};
 
 /// Moves the cursor to the start of its line, and clears that.
@@ -74,6 +74,20 @@ pub(crate) fn client(client: &Client) -> String {
     } else {
         format!("{} ({})", client.address, client.identity)
     }
+}
+
+/// The cells of the columns `TLS` and `AUTH`.
+pub(crate) fn protection(protection: Option<&Protection>) -> [String; 2] {
+    let Some(Protection { tls, auth }) = protection else { return ["unknown"; 2].map(str::to_owned) };
+    let name = |method: &AuthMethod| match method {
+        AuthMethod::Sasl => "SASL",
+        AuthMethod::ZkNode => "ZkNode",
+        AuthMethod::Certificate => "Certificate",
+        AuthMethod::Unverified => "unverified",
+        AuthMethod::Other => "other",
+    };
+    let methods = auth.iter().map(name).collect::<Vec<_>>().join(",");
+    [if *tls { "yes" } else { "no" }.to_owned(), if auth.is_empty() { "none".to_owned() } else { methods }]
 }
 
 pub(crate) fn or_dash(text: Option<String>) -> String {

@@ -6,7 +6,7 @@ use std::io::{IsTerminal as _, Write as _};
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use zk_member_api::insight::{Client, Load, Question, RequestCounts, TenantLoad};
+use zk_member_api::insight::{Client, Load, Protection, Question, RequestCounts, TenantLoad};
 
 use crate::args::{By, TopArgs};
 use crate::query::{MemberQuery, TimedAnswer};
@@ -32,20 +32,23 @@ impl TopRow {
     }
 }
 
+/// Clients with one address and identity get separate rows if their protection differs.
+type RowKey = (Client, Option<Protection>);
+
 const fn rate(count: u64, load: &Load) -> u64 {
     count.saturating_mul(1000).div_ceil(if load.millis == 0 { 1 } else { load.millis })
 }
 
 fn clients(loads: &[TimedAnswer<'_, Load>], args: &TopArgs) -> CommandReport {
-    let key = |client: &Client| Client {
-        address: if args.by == By::Client { client.address.clone() } else { String::new() },
-        ..client.clone()
+    let key = |client: &Client, protection: Option<&Protection>| {
+        let address = if args.by == By::Client { client.address.clone() } else { String::new() };
+        (Client { address, identity: client.identity.clone() }, protection.cloned())
     };
-    let mut rows: BTreeMap<Client, TopRow> = BTreeMap::new();
+    let mut rows: BTreeMap<RowKey, TopRow> = BTreeMap::new();
     for load in loads.iter().map(|answer| &answer.value) {
         for one in &load.clients {
             let (row, RequestCounts { reads, writes, bytes_in, bytes_out }) =
-                (rows.entry(key(&one.client)).or_default(), one.usage);
+                (rows.entry(key(&one.client, one.protection.as_ref())).or_default(), one.usage);
             let [reads, writes, bytes_in, bytes_out] =
                 [reads, writes, bytes_in, bytes_out].map(|count| rate(count, load));
             row.usage += RequestCounts { reads, writes, bytes_in, bytes_out };
@@ -53,7 +56,8 @@ fn clients(loads: &[TimedAnswer<'_, Load>], args: &TopArgs) -> CommandReport {
         }
         for one in &load.paths {
             let kind = format!("{} {}", one.operation, one.path).trim_end().to_owned();
-            *rows.entry(key(&one.client)).or_default().parts.entry(kind).or_default() += one.requests;
+            let row = rows.entry(key(&one.client, one.protection.as_ref())).or_default();
+            *row.parts.entry(kind).or_default() += one.requests;
         }
     }
     let mut rows: Vec<_> = rows.into_iter().collect();
@@ -61,19 +65,22 @@ fn clients(loads: &[TimedAnswer<'_, Load>], args: &TopArgs) -> CommandReport {
         Reverse((row.usage.reads + row.usage.writes, row.usage.bytes_out, row.watches))
     });
     rows.truncate(args.limit);
-    let item = |(client, row): &(Client, TopRow)| {
+    let item = |((client, protection), row): &(RowKey, TopRow)| {
         let address = Some(&client.address).filter(|_| args.by == By::Client);
         let TopRow { connections, watches, usage, .. } = row;
-        json!({ "address": address, "identity": client.identity, "connections": connections, "watches": watches, "per_second": usage, "busiest": row.busiest() })
+        json!({ "address": address, "identity": client.identity, "protection": protection, "connections": connections, "watches": watches, "per_second": usage, "busiest": row.busiest() })
     };
     let mut report = CommandReport::new(json!({ "clients": rows.iter().map(item).collect::<Vec<_>>() }));
-    let cells = |(client, row): &(Client, TopRow)| {
+    let cells = |((client, protection), row): &(RowKey, TopRow)| {
+        let [tls, auth] = show::protection(protection.as_ref());
         [
             if args.by == By::Client {
                 show::client(client)
             } else {
                 show::or_dash(Some(client.identity.clone()))
             },
+            tls,
+            auth,
             show::count(row.connections),
             show::count(row.usage.reads),
             show::count(row.usage.writes),
@@ -85,7 +92,7 @@ fn clients(loads: &[TimedAnswer<'_, Load>], args: &TopArgs) -> CommandReport {
     };
     let first = if args.by == By::Client { "CLIENT" } else { "IDENTITY" };
     report.table(
-        [first, "CONNECTIONS", "READS/S", "WRITES/S", "IN/S", "OUT/S", "WATCHES", "BUSIEST"],
+        [first, "TLS", "AUTH", "CONNECTIONS", "READS/S", "WRITES/S", "IN/S", "OUT/S", "WATCHES", "BUSIEST"],
         rows.iter().map(cells),
     );
     report

@@ -12,13 +12,10 @@ use tracing::warn;
 use zk_core::client::ConnInfo;
 use zk_core::input::ConnId;
 use zk_jute::records::Id;
-use zk_member_api::insight::Client;
 
+use super::known_client::KnownClient;
 use super::log_limit::LogLimit;
 use crate::mailbox::Mailbox;
-
-/// Bytes of the identities that reports show for one client.
-const IDENTITY_MAX: usize = 256;
 
 /// One connection as reports see it. The task of the connection publishes its state here after each round of work.
 #[derive(Debug)]
@@ -29,7 +26,7 @@ pub struct ConnView {
     state: Mutex<PublishedState>,
     /// The task must reset its counters. Changes only under the lock of `state`.
     reset: AtomicBool,
-    client: Mutex<Arc<Client>>,
+    client: Mutex<Arc<KnownClient>>,
     /// Set when the connection gets its session.
     mailbox: OnceLock<Arc<Mailbox>>,
     /// The task must send the client away.
@@ -52,21 +49,13 @@ impl ConnView {
         *state = Some(if self.reset.load(Ordering::Relaxed) { info.reset() } else { info });
     }
 
-    pub(crate) fn client(&self) -> Arc<Client> {
+    pub(crate) fn client(&self) -> Arc<KnownClient> {
         self.client.lock().clone()
     }
 
-    /// Publishes the logins. A `digest` identity loses its hash.
-    pub(crate) fn set_ids(&self, ids: &[Id]) {
-        let name = |id: &Id| match &*id.scheme {
-            "ip" => None,
-            "digest" => Some(format!("digest:{}", id.id.split(':').next().unwrap_or_default())),
-            "super" => Some("super".to_owned()),
-            scheme => Some(format!("{scheme}:{}", id.id)),
-        };
-        let mut identity = ids.iter().filter_map(name).collect::<Vec<_>>().join(",");
-        identity.truncate(identity.floor_char_boundary(IDENTITY_MAX));
-        *self.client.lock() = Arc::new(Client { address: self.remote.ip().to_string(), identity });
+    /// Publishes the logins. `tls` can differ from `secure`, because a port may take clients both with and without TLS.
+    pub(crate) fn set_ids(&self, ids: &[Id], tls: bool) {
+        *self.client.lock() = Arc::new(KnownClient::new(self.remote.ip(), tls, ids));
     }
 
     /// The connection has its session.

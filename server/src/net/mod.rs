@@ -2,6 +2,7 @@
 
 pub mod connections;
 pub mod dial;
+pub(crate) mod known_client;
 pub mod link;
 pub mod listen;
 pub mod log_limit;

@@ -389,7 +389,7 @@ impl ClientConnection {
         let (info, view) = (self.conn.info(), &self.admission.view);
         if !Arc::ptr_eq(self.conn.ids(), &self.published_ids) {
             self.published_ids = self.conn.ids().clone();
-            view.set_ids(&self.published_ids);
+            view.set_ids(&self.published_ids, matches!(self.stream, Stream::Tls(_)));
         }
         if self.conn.session().is_some() {
             view.accept(&self.mailbox);
@@ -414,6 +414,9 @@ impl ClientConnection {
             let (view, session) = (&self.admission.view, self.conn.claimed_session());
             if let Some(session) = session {
                 self.port.admin.record.connection_ended(view, insight::HexSessionId(session.0), reason);
+            }
+            if view.was_accepted() && self.port.admin.viewers.any() {
+                self.port.admin.viewers.add_closed(&view.client());
             }
             self.port.report_end(view.remote, session, reason);
         }

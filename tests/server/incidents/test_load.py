@@ -34,7 +34,7 @@ def test_top_names_the_client_that_floods_and_its_paths(zoo: Scene) -> None:
             crawler.ensure_path(f"/tables/{number}/log")
         web.get("/tables", watch=lambda _: None)
         with flooding(lambda number: crawler.get_children_async(f"/tables/{number}/log")):
-            first = zoo.paste(command("troubleshooting/incidents.md", "zk-server top")).splitlines()[1]
+            first = zoo.paste(command("troubleshooting/incidents.md", "zk-server top --config zoo.cfg --interval")).splitlines()[1]
             paths = zoo.text("top", "--by", "path", "--interval", "1").splitlines()[1]
             identities = zoo.json("top", "--by", "identity", "--interval", "1")["clients"]
     assert first.startswith("127.0.0.1 (digest:crawler) ") and first.endswith("getChildren /tables/*/log")

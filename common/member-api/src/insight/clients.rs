@@ -1,5 +1,7 @@
 //! The answers about a member and its clients. Times are ages, because the clocks of two machines differ.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 use crate::chroot::ApplicationLimits;
@@ -59,6 +61,28 @@ pub struct Client {
     pub address: String,
     /// `SCHEME:NAME` of each login, with commas between them. It never has the hash of a password.
     pub identity: String,
+}
+
+/// Whether a connection has TLS, and how its client has authenticated.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct Protection {
+    pub tls: bool,
+    /// Empty for an anonymous client.
+    pub auth: BTreeSet<AuthMethod>,
+}
+
+/// A way in which a client has authenticated.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum AuthMethod {
+    Sasl,
+    /// A `digest` login with a password that a chroot has at present.
+    ZkNode,
+    Certificate,
+    /// Only other `digest` logins. They succeed with any password, so they admit no client where authentication is required.
+    Unverified,
+    #[serde(other)]
+    Other,
 }
 
 /// A connection with a session, or one that asked to resume a session.
@@ -171,13 +195,34 @@ pub struct Load {
     pub clients: Vec<ClientLoad>,
     pub paths: Vec<PathLoad>,
     pub tenants: Vec<TenantLoad>,
+    #[serde(default)]
+    pub coverage: Coverage,
+}
+
+/// For which of the connections of its time a [`Load`] has the [`Protection`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Coverage {
+    All,
+    /// So many clients have closed a connection that the member has left some of them out.
+    Cut,
+    /// The member has version 0.4.0.
+    #[default]
+    #[serde(other)]
+    Unknown,
 }
 
 /// The connections of one client.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct ClientLoad {
     pub client: Client,
+    /// None from a member of version 0.4.0, and for the clients that are counted together.
+    pub protection: Option<Protection>,
+    /// Those that are open at the end.
     pub connections: u64,
+    /// The connections that ended during the measurement.
+    #[serde(default)]
+    pub closed: u64,
     pub watches: u64,
     pub usage: RequestCounts,
 }
@@ -186,6 +231,8 @@ pub struct ClientLoad {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct PathLoad {
     pub client: Client,
+    /// As in [`ClientLoad`].
+    pub protection: Option<Protection>,
     pub operation: String,
     /// With `*` for the numbers in it.
     pub path: String,

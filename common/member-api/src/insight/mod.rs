@@ -7,8 +7,8 @@ mod scan;
 mod tree;
 
 pub use clients::{
-    Client, ClientLoad, Connection, ConnectionEnd, EndKind, Expiry, HexSessionId, Load, PathLoad,
-    PublicState, RequestCounts, Sessions, SlowPeriod, SlowPeriodKind, TenantLoad,
+    AuthMethod, Client, ClientLoad, Connection, ConnectionEnd, Coverage, EndKind, Expiry, HexSessionId, Load,
+    PathLoad, Protection, PublicState, RequestCounts, Sessions, SlowPeriod, SlowPeriodKind, TenantLoad,
 };
 pub use scan::{Bucket, NODES_MAX, NodeSums, Scan, ScanAsked};
 use serde::{Deserialize, Serialize};

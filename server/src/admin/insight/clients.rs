@@ -10,11 +10,12 @@ use zk_core::peer_status::{PeerStatus, Resync, Role};
 use zk_jute::SessionId;
 use zk_member_api::ApplicationLimits;
 use zk_member_api::insight::{
-    ClientLoad, HexSessionId, Load, PublicState, Reply, Sessions, TenantLoad, Unanswered,
+    ClientLoad, Coverage, HexSessionId, Load, PublicState, Reply, Sessions, TenantLoad, Unanswered,
 };
 
 use crate::admin::context::Admin;
 use crate::admin::member::role;
+use crate::admin::operator::chroot_record::chroot_logins;
 use crate::clock::{millis, wall_ms};
 use crate::load::Window;
 
@@ -118,6 +119,9 @@ impl Counted {
         for (client, usage) in &self.window.clients {
             clients.entry(client.clone()).or_default().usage = *usage;
         }
+        for (client, closed) in &self.window.closed {
+            clients.entry(client.clone()).or_default().closed = *closed;
+        }
         for view in admin.connections.all().iter().filter(|view| view.was_accepted()) {
             let load = clients.entry(view.client()).or_default();
             load.connections += 1;
@@ -136,13 +140,19 @@ impl Counted {
                 sessions: after.sessions,
             }
         };
+        let logins = chroot_logins(&admin.tree());
         Load {
             millis: millis(self.span),
             clients: clients
                 .into_iter()
-                .map(|(client, load)| ClientLoad { client: Arc::unwrap_or_clone(client), ..load })
+                .map(|(known, load)| ClientLoad {
+                    client: known.client.clone(),
+                    protection: known.protection(&logins),
+                    ..load
+                })
                 .collect(),
-            paths: self.window.paths(),
+            paths: self.window.paths(&logins),
+            coverage: if self.window.is_cut { Coverage::Cut } else { Coverage::All },
             tenants: self.tenants.iter().map(tenant).collect(),
         }
     }

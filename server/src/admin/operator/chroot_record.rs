@@ -2,6 +2,8 @@
 //!
 //! The record is a znode, so that a restore brings it back when the resource and its Secret are lost.
 
+use std::collections::HashSet;
+
 use serde::{Deserialize, Serialize};
 use zk_core::tree::{CHROOTS_NODE, DataTree, EphemeralType, Node, chroot_record};
 use zk_core::znode::path::is_under;
@@ -253,6 +255,15 @@ pub(crate) fn chroots_of(tree: &DataTree, identity: &str) -> Vec<String> {
         serde_json::from_str::<Record>(text).ok()?.logins().any(|login| login == identity).then_some(path)
     };
     records(tree).filter_map(with_login).collect()
+}
+
+/// The `digest` identities for which [`chroots_of`] finds a chroot.
+pub(in crate::admin) fn chroot_logins(tree: &DataTree) -> HashSet<String> {
+    let mut logins = HashSet::new();
+    for record in records(tree).filter_map(|(_, node)| serde_json::from_slice::<Record>(node.data()?).ok()) {
+        logins.extend(record.logins().map(str::to_owned));
+    }
+    logins
 }
 
 /// Gives the permissions of each expired password to the present one, before `undelete` brings these nodes back.
