@@ -40,6 +40,12 @@ def test_a_destructive_command_has_a_block_of_its_own() -> None:
     assert not mixed, "Give the destructive commands a step of their own, after the check that makes them safe:\n" + "\n".join(mixed)
 
 
+def test_removing_only_the_operator_deletes_nothing_that_applications_need() -> None:
+    """The end of a ZkNode ends its password. Helm deletes one if it is in the release, or if its CRD goes."""
+    steps = [command for block in manual.blocks("tasks/uninstall.md") if block.heading == "Remove only the operator" for command in commands(block.text)]
+    assert [" ".join(step.split()[:3]) for step in steps] == ["helm get values", "helm get manifest", "helm uninstall zk-operator", "kubectl get zkensembles,zknodes"]
+
+
 @pytest.mark.parametrize(
     "script",
     [
