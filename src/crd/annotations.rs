@@ -28,6 +28,9 @@ pub const SKIP_DRY_RUN: &str = "zkensemble.dev/skip-dry-run";
 /// Annotation `SURVIVING-ID@EXPIRY` that allows an ensemble that lost its majority to continue with one member's data,
 /// until the given time in RFC 3339.
 pub const RECOVER: &str = "zkensemble.dev/recover";
+/// Annotation with the resource's `creationTimestamp`. It says that no existing PersistentVolume has data for this ensemble, which
+/// an operator that may not list them cannot find out. A re-created resource has another time, so it inherits no such statement.
+pub const ASSUME_NEW_VOLUMES: &str = "zkensemble.dev/assume-new-volumes";
 /// Annotation that asks for a snapshot in `spec.backup` when its value changes.
 pub const BACKUP: &str = "zkensemble.dev/backup";
 /// Annotation that asks for a replay of every backup when its value changes.

@@ -31,8 +31,8 @@ mod surroundings;
 mod words;
 
 pub use annotations::{
-    ACKNOWLEDGE, APPROVE, BACKUP, DRILL, FENCE, KUBECTL_RESTARTED_AT, LEAD, MOVE, PAUSE, PROMOTE, RECOVER,
-    REPLACE, RESTARTED_AT, RESYNC, SKIP_DRY_RUN,
+    ACKNOWLEDGE, APPROVE, ASSUME_NEW_VOLUMES, BACKUP, DRILL, FENCE, KUBECTL_RESTARTED_AT, LEAD, MOVE, PAUSE,
+    PROMOTE, RECOVER, REPLACE, RESTARTED_AT, RESYNC, SKIP_DRY_RUN,
 };
 pub use backup::{AgentSpec, BackupSpec, Encryption, SecretKey, StoreSpec};
 pub use bootstrap::{BootstrapSpec, OldEnsembleSpec, OldVolumesSpec, Preset, RecoverySource, RecoverySpec};

@@ -99,7 +99,9 @@ pub struct VolumeLimits {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FreeVolume {
     Named(String),
-    /// The operator cannot list PersistentVolumes.
+    /// The operator may not list PersistentVolumes.
+    Forbidden,
+    /// Its last attempt to list them has failed.
     Unknown,
 }
 

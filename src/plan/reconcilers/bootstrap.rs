@@ -13,7 +13,7 @@
 use std::collections::BTreeSet;
 
 use k8s_openapi::jiff::Timestamp;
-use zk_crd::ZkEnsemble;
+use zk_crd::{ASSUME_NEW_VOLUMES, ZkEnsemble};
 use zk_member_api::{MemberData, Zxid};
 
 use super::recovery::{advice_on_observer, observer_with_only_copy};
@@ -59,13 +59,28 @@ fn may_bind_to_data(ensemble: &ZkEnsemble, claim: &Volume) -> bool {
     predates_resource(ensemble, claim) || claim.names_source
 }
 
+/// Whether a user has said that no existing PersistentVolume has data for this resource.
+fn assumes_new_volumes(ensemble: &ZkEnsemble) -> bool {
+    let time = ensemble.annotation(ASSUME_NEW_VOLUMES).and_then(|value| value.parse::<Timestamp>().ok());
+    ensemble.metadata.creation_timestamp.as_ref().is_some_and(|created| Some(created.0) == time)
+}
+
 /// Whether the member provably has no data, although it does not answer: its PVCs have never had a volume, and can only get new ones.
+/// `is_assumed` stands for [`assumes_new_volumes`].
 fn is_unprovisioned(
     ensemble: &ZkEnsemble,
     member: &MemberView<'_>,
     observed: &Observed,
     now: Timestamp,
+    is_assumed: bool,
 ) -> bool {
+    // A user's word only takes the place of a list that the operator cannot get.
+    let may_get_old_volume = match observed.volume_limits.free_volumes.get(&member.id) {
+        None => false,
+        Some(FreeVolume::Forbidden) => !is_assumed,
+        Some(FreeVolume::Named(_) | FreeVolume::Unknown) => true,
+    };
+
     // The capacity of a PVC is 0 until it has a volume.
     let is_unbound = |claim: &Volume| {
         let age = now.duration_since(claim.created_at).as_secs();
@@ -75,7 +90,7 @@ fn is_unprovisioned(
     member.server_status().is_none()
         && observed.volumes.contains_key(&member.id)
         && observed.volumes_of(member.id).all(is_unbound)
-        && !observed.volume_limits.free_volumes.contains_key(&member.id)
+        && !may_get_old_volume
 }
 
 /// The voters that a new ensemble begins without, as when one zone takes no pods. The list is empty unless the other voters are a
@@ -86,6 +101,17 @@ pub(crate) fn unprovisioned_voters(
     observed: &Observed,
     now: Timestamp,
 ) -> Vec<MemberId> {
+    voters_left_out(ensemble, view, observed, now, assumes_new_volumes(ensemble))
+}
+
+/// [`unprovisioned_voters`], where `is_assumed` stands for [`assumes_new_volumes`].
+fn voters_left_out(
+    ensemble: &ZkEnsemble,
+    view: &EnsembleView<'_>,
+    observed: &Observed,
+    now: Timestamp,
+    is_assumed: bool,
+) -> Vec<MemberId> {
     // The rule is only for a new ensemble, and a migration continues an old one. Without the age of the resource, the planner
     // cannot tell whether a PVC is older.
     let is_age_known = ensemble.metadata.creation_timestamp.is_some();
@@ -93,7 +119,8 @@ pub(crate) fn unprovisioned_voters(
         return Vec::new();
     }
 
-    let unprovisioned = view.ids(|member| member.voter && is_unprovisioned(ensemble, member, observed, now));
+    let unprovisioned =
+        view.ids(|member| member.voter && is_unprovisioned(ensemble, member, observed, now, is_assumed));
     let leaves_quorum = view.membership.voters.len() - unprovisioned.len() >= view.membership.quorum();
     if leaves_quorum { unprovisioned } else { Vec::new() }
 }
@@ -164,11 +191,42 @@ impl Bootstrap<'_> {
                 "{member} has yet to answer, and its PVC may bind to the PersistentVolume {volume}, which may have data: make its pod \
                  start, or, if you do not need that volume, run `kubectl delete pv {volume}`"
             ),
+            Some(FreeVolume::Forbidden) => {
+                let way_out = self
+                    .command_to_begin_without(member)
+                    .map(|command| format!(", or, if none has data that you need, run `{command}`"));
+                format!(
+                    "{member} has yet to answer, and the operator may not list the PersistentVolumes, so its PVC may bind to one with \
+                     data: make its pod start{}",
+                    way_out.unwrap_or_default()
+                )
+            }
             Some(FreeVolume::Unknown) => format!(
-                "{member} has yet to answer, and the operator cannot list the PersistentVolumes, so its PVC may bind to one with data: \
-                 make its pod start"
+                "{member} has yet to answer, and its PVC may bind to a PersistentVolume with data. The operator has failed to list \
+                 them, and tries again: its log has the error"
             ),
         }
+    }
+
+    /// The command that ends the wait for `member`, if only the missing right to list PersistentVolumes causes that wait.
+    pub(crate) fn command_to_begin_without(&self, member: &MemberView<'_>) -> Option<String> {
+        let Self { ensemble, view, observed, now } = *self;
+        let is_forbidden =
+            observed.volume_limits.free_volumes.get(&member.id) == Some(&FreeVolume::Forbidden);
+        if !is_forbidden || assumes_new_volumes(ensemble) || !self.may_have_data(member) {
+            return None;
+        }
+
+        // The command is of no use if the other voters are no quorum, or if the PVC itself may bring data.
+        let is_assumed = true;
+        let would_help = if member.voter {
+            voters_left_out(ensemble, view, observed, now, is_assumed).contains(&member.id)
+        } else {
+            is_unprovisioned(ensemble, member, observed, now, is_assumed)
+        };
+        let created = ensemble.metadata.creation_timestamp.as_ref().filter(|_| would_help)?.0;
+        let (kubectl, name) = (ensemble.in_namespace("kubectl"), ensemble.name());
+        Some(format!("{kubectl} annotate zke {name} --overwrite {ASSUME_NEW_VOLUMES}={created}"))
     }
 
     /// The decision from the names of the directories with a history, those of former members included.
@@ -205,7 +263,13 @@ impl Bootstrap<'_> {
         }
         self.observed.first_members.is_none()
             && self.observed.volumes.contains_key(&member.id)
-            && !is_unprovisioned(self.ensemble, member, self.observed, self.now)
+            && !is_unprovisioned(
+                self.ensemble,
+                member,
+                self.observed,
+                self.now,
+                assumes_new_volumes(self.ensemble),
+            )
     }
 
     /// Records that the ensemble has begun, if a quorum has a history or a user chose the member whose data to keep.

@@ -19,6 +19,7 @@ use crate::observation::observed::Process;
 use crate::observation::server_status::{discard_command, has_faulty_files};
 use crate::observation::view::{Leadership, MemberHealth, MemberView};
 use crate::planner_memory::PlannerMemory;
+use crate::reconcilers::bootstrap::Bootstrap;
 use crate::reconcilers::context::ReconcileContext;
 use crate::reconcilers::recovery::VoteWait;
 use crate::reconcilers::{deleted_pvcs, recovery, relocation, requests, resync, storage, storage_class};
@@ -33,7 +34,7 @@ pub(super) fn choose(context: &ReconcileContext<'_>, next: &PlannerMemory) -> Op
     let observed = context.observed;
     if observed.membership.is_none() || observed.hibernates(context.ensemble) || context.view.hold().is_some()
     {
-        return advisor.acknowledge();
+        return advisor.assume_new_volumes().or_else(|| advisor.acknowledge());
     }
 
     // `restore_vote` comes first, because it loses nothing. `taint_nodes` is next: a member that gets back its volume on another
@@ -61,6 +62,19 @@ struct Advisor<'a> {
 
 /// The commands, in the order in which [`choose`] tries them.
 impl Advisor<'_> {
+    /// Lets a new ensemble begin without the members whose PVCs do not bind.
+    fn assume_new_volumes(&self) -> Option<NextCommand> {
+        let ReconcileContext { ensemble, view, observed, now, .. } = *self.context;
+        if observed.membership.is_some() || view.hold().is_some() {
+            return None;
+        }
+
+        let bootstrap = Bootstrap { ensemble, view, observed, now };
+        let command = view.members.iter().find_map(|member| bootstrap.command_to_begin_without(member))?;
+        let purpose = "If no existing PersistentVolume has data that you need, begin without the members whose PVCs do not bind";
+        Some(NextCommand { purpose: purpose.to_owned(), command })
+    }
+
     /// The resync with which the policy `Automatic` would end the outage.
     fn restore_vote(&self) -> Option<NextCommand> {
         if !self.is_resync_manual() {

@@ -171,7 +171,8 @@ fn an_unbound_pvc_that_may_get_an_existing_volume_is_awaited() {
     let named = FreeVolume::Named("local-7".to_owned());
     for (member, volume, cause) in [
         (3, named.clone(), "the PersistentVolume local-7"),
-        (3, FreeVolume::Unknown, "cannot list the PersistentVolumes"),
+        (3, FreeVolume::Forbidden, "may not list the PersistentVolumes"),
+        (3, FreeVolume::Unknown, "has failed to list them, and tries again"),
         (101, named, "kubectl delete pv local-7"),
     ] {
         let mut fake = Fake::new(ensemble(3, 1));
@@ -184,6 +185,66 @@ fn an_unbound_pvc_that_may_get_an_existing_volume_is_awaited() {
 
         fake.disks.free_volumes.clear();
         assert!(fake.run(30).status.is_true(ConditionType::Available), "{}", fake.picture());
+    }
+}
+
+/// The PVCs of `ids` do not bind, and the operator may not list the PersistentVolumes.
+fn with_only_a_role(mut fake: Fake, ids: &[u64]) -> Fake {
+    let ids: Vec<MemberId> = ids.iter().copied().map(MemberId).collect();
+    lose_zone(&mut fake, &ids);
+    fake.disks.free_volumes = ids.into_iter().map(|id| (id, FreeVolume::Forbidden)).collect();
+    fake
+}
+
+/// Fault: with `watchNamespaces`, only a start of the pod ended the wait, also for a restore after the loss of a zone.
+#[test]
+fn the_command_in_the_status_ends_the_wait_for_volumes_that_the_operator_may_not_list() {
+    for (fake, unbound) in [
+        (Fake::new(ensemble(3, 0)), &[3][..]),
+        (Fake::new(ensemble(3, 1)), &[101]),
+        (Fake::new(ensemble(5, 1)), &[1, 4, 101]),
+        (restoring(), &[1]),
+    ] {
+        let mut fake = with_only_a_role(fake, unbound);
+        let summary = fake.run(60).summary.clone();
+        assert_eq!(fake.admin_actions(), [""; 0]);
+
+        let command = fake.next_command().expect("a command");
+        assert!(summary.contains(&format!("run `{command}`")), "{summary}");
+        fake.obey(&command);
+
+        assert!(fake.run(60).status.is_true(ConditionType::Available), "{}", fake.picture());
+        assert_eq!(fake.origin.restored, fake.ensemble.spec.restores());
+        assert_ne!(fake.next_command(), Some(command));
+    }
+}
+
+#[test]
+fn the_status_names_no_command_that_would_leave_the_wait_as_it_is() {
+    let without_quorum = with_only_a_role(Fake::new(ensemble(3, 0)), &[2, 3]);
+    let mut with_source = with_only_a_role(Fake::new(ensemble(3, 0)), &[3]);
+    with_source.volumes.get_mut(&MemberId(3)).expect("a claim").names_source = true;
+
+    for mut fake in [without_quorum, with_source] {
+        let summary = fake.run(60).summary.clone();
+        assert!(summary.contains("has yet to answer") && !summary.contains("annotate"), "{summary}");
+        assert_eq!(fake.next_command(), None);
+    }
+}
+
+#[test]
+fn new_volumes_are_assumed_neither_for_a_later_resource_nor_against_a_list() {
+    let named = FreeVolume::Named("local-7".to_owned());
+    for (age, volume) in [(1, FreeVolume::Forbidden), (0, named), (0, FreeVolume::Unknown)] {
+        let mut fake = with_only_a_role(Fake::new(ensemble(3, 0)), &[3]);
+        fake.disks.free_volumes.insert(MemberId(3), volume);
+        fake.annotate(
+            zk_crd::ASSUME_NEW_VOLUMES,
+            &(fake.now - std::time::Duration::from_secs(age)).to_string(),
+        );
+
+        fake.run(60);
+        assert_eq!(fake.admin_actions(), [""; 0]);
     }
 }
 

@@ -59,6 +59,10 @@ impl Fake {
             ["zk", "unfence", "zoo"] | ["annotate", "zke", "zoo", "zkensemble.dev/fence-"] => {
                 self.annotate(FENCE, "[]")
             }
+            ["annotate", "zke", "zoo", "--overwrite", annotation] => {
+                let (key, value) = annotation.split_once('=').expect("KEY=VALUE");
+                self.annotate(key, value);
+            }
             ["zk", "resume", "zoo"] => self.annotate(PAUSE, "false"),
             ["taint", "node", ref nodes @ .., "node.kubernetes.io/out-of-service=nodeshutdown:NoExecute"] => {
                 for node in nodes {
