@@ -14,6 +14,7 @@ use zk_plan::{Release, ServerImage};
 use super::cache::Cache;
 use super::name_locks::NameLocks;
 use super::upgrade_slots::UpgradeSlots;
+use super::volume_list::VolumeCache;
 use crate::permissions::MissingPermissions;
 
 /// The namespaces whose deletion this process has seen. An operator with `watchNamespaces` loses its Role with a namespace, and
@@ -33,6 +34,7 @@ pub struct Cluster {
     pub(super) names: Arc<NameLocks>,
     pub(super) installation: Arc<OnceCell<String>>,
     pub(super) deleted_namespaces: DeletedNamespaces,
+    pub(super) volumes: Arc<VolumeCache>,
     /// The image of the agents.
     pub(super) agent_image: String,
     /// The operator's part of the members' templates.
@@ -62,6 +64,7 @@ impl Cluster {
             names: Arc::default(),
             installation: Arc::default(),
             deleted_namespaces: Arc::default(),
+            volumes: Arc::default(),
             agent_image: String::new(),
             release: Release::own().clone(),
             creates_pod_monitors: true,

@@ -59,6 +59,7 @@ mod templates;
 mod unstarted;
 mod unwatched;
 mod upgrade_slots;
+mod volume_list;
 mod volume_nodes;
 
 pub use self::cache::{Cache, PAGE_SIZE};

@@ -29,7 +29,6 @@ use super::agents::{Agents, Deployed};
 use super::apply::LastApplied;
 use super::context::{StepContext, StepOutcome};
 use super::events::{Event, log_problems};
-use super::free_volumes::VolumeSearch;
 use super::lost_pods::Searches;
 use super::observation::ClusterObservation;
 use super::orphans::Reviews;
@@ -63,8 +62,6 @@ pub struct ReconcileMemory {
     capacity: Option<(NodeCapacity, Instant)>,
     /// The last search for missing storage classes.
     class_search: Option<ClassSearch>,
-    /// The last search for volumes that unbound PVCs may get.
-    volume_search: Option<VolumeSearch>,
     announced: AnnouncedEvents,
     peer_addresses: SentPeerAddresses,
     /// Tasks that wait for the old pod of a replaced member to answer again, and then keep it from taking part.
@@ -260,8 +257,7 @@ impl Cluster {
         observation.observed.capacity = self.capacity(ensemble, &observation, &mut memory.capacity);
         observation.observed.volume_limits.missing_classes =
             self.missing_classes(ensemble, &observation, &mut memory.class_search).await;
-        observation.observed.volume_limits.free_volumes =
-            self.free_volumes(ensemble, &observation, &mut memory.volume_search).await;
+        observation.observed.volume_limits.free_volumes = self.free_volumes(ensemble, &observation).await;
 
         // A dry run shows whether the API server would accept the pods on which the plan depends. If it refuses one, the
         // planner has to know. The loop ends: each round adds the refusal of another revision, and a plan uses at most two, the

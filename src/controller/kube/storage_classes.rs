@@ -5,19 +5,16 @@
 //! check tells the user why its PVCs do not bind.
 
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use k8s_openapi::api::core::v1::PersistentVolume;
 use k8s_openapi::api::storage::v1::StorageClass;
-use kube::api::{Api, ListParams};
+use kube::api::Api;
 use zk_crd::ZkEnsemble;
 
 use super::Cluster;
 use super::observation::ClusterObservation;
 use super::pvcs::class;
-
-/// How long a result is cached. A search can list all PersistentVolumes, which is too costly for each reconcile.
-const VALID: Duration = Duration::from_secs(10);
+use super::volume_list::VALID;
 
 /// The result of the last search.
 #[derive(Debug)]
@@ -60,7 +57,7 @@ impl Cluster {
 
         let mut missing = BTreeSet::new();
         for name in &wanted {
-            if matches!(self.has_class(name).await, Ok(false)) {
+            if self.lacks_class(name).await {
                 missing.insert(name.clone());
             }
         }
@@ -68,16 +65,14 @@ impl Cluster {
         missing
     }
 
-    async fn has_class(&self, name: &str) -> Result<bool, kube::Error> {
-        if Api::<StorageClass>::all(self.client.clone()).get_metadata_opt(name).await?.is_some() {
-            return Ok(true);
+    async fn lacks_class(&self, name: &str) -> bool {
+        let object = Api::<StorageClass>::all(self.client.clone()).get_metadata_opt(name).await;
+        if !matches!(object, Ok(None)) {
+            return false;
         }
 
         // Volumes that an administrator has created can name a class that has no object.
-        let volumes = Api::<PersistentVolume>::all(self.client.clone());
-        let volumes = volumes.list(&ListParams::default().match_any()).await?.items;
-        Ok(volumes
-            .into_iter()
-            .any(|volume| volume.spec.and_then(|spec| spec.storage_class_name).as_deref() == Some(name)))
+        let volumes = self.volumes.list(&self.client).await;
+        volumes.is_ok_and(|volumes| volumes.iter().all(|volume| volume.class != name))
     }
 }
