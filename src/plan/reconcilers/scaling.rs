@@ -13,6 +13,7 @@
 use std::collections::BTreeSet;
 
 use zk_crd::{MAX_VOTERS, ODD_MESSAGE, Phase};
+use zk_member_api::MemberData;
 
 use super::context::ReconcileContext;
 use super::gate::{self, GateClosed};
@@ -406,6 +407,28 @@ fn higher_id_stays(id: MemberId, members: &Membership) -> bool {
     members.ids().any(|other| other > id && other.ordinal().1 == id.ordinal().1)
 }
 
+/// Whether a non-member goes without a step, because a user has lowered the size of an ensemble that has not begun. Its pod may
+/// have the only place on which a voter could run.
+///
+/// One that may have data stays, because its answer keeps the others from beginning empty. So do the pods before it in its
+/// StatefulSet.
+fn is_surplus(context: &ReconcileContext<'_>, id: MemberId) -> bool {
+    let observed = context.observed;
+    if observed.membership.is_some() {
+        return false;
+    }
+
+    let has_no_data = |server: &MemberView<'_>| {
+        let is_unbound = observed.volumes.contains_key(&server.id)
+            && observed.volumes_of(server.id).all(|claim| claim.capacity == 0);
+        server.data == MemberData::Blank || server.data == MemberData::Unknown && is_unbound
+    };
+    let non_members = context.view.non_members.iter();
+    non_members
+        .filter(|server| server.id >= id && server.id.ordinal().1 == id.ordinal().1)
+        .all(|server| server.stops() || has_no_data(server))
+}
+
 /// The non-members that should exist: new members from their first step on, and removed members until they are stopped.
 pub(crate) fn non_members(context: &ReconcileContext<'_>, steps: &[Step]) -> BTreeSet<MemberId> {
     let wanted = Membership::wanted(&context.ensemble.spec);
@@ -415,7 +438,7 @@ pub(crate) fn non_members(context: &ReconcileContext<'_>, steps: &[Step]) -> BTr
     for server in &context.view.non_members {
         let is_removed_now =
             steps.iter().any(|step| matches!(step, Step::Remove { member, .. } if *member == server.id));
-        let is_stopping = server.stops() || is_removed_now;
+        let is_stopping = server.stops() || is_removed_now || is_surplus(context, server.id);
         if wanted.contains(server.id) || !is_stopping || higher_id_stays(server.id, committed) {
             ids.insert(server.id);
         }

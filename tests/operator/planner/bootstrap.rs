@@ -248,6 +248,26 @@ fn new_volumes_are_assumed_neither_for_a_later_resource_nor_against_a_list() {
     }
 }
 
+/// Fault: the surplus pods stayed, and kept the places on which the voters had to run.
+#[test]
+fn surplus_pods_without_data_go_if_replicas_are_lowered_before_the_beginning() {
+    for (holders, kept) in [(&[][..], 3), (&[4], 4), (&[5], 5)] {
+        let mut fake = Fake::new(ensemble(5, 0));
+        if !holders.is_empty() {
+            fake = over_old_volumes(fake, 5, holders);
+        }
+        fake.pass();
+        fake.member(2).unreachable = 1000;
+        fake.run(10);
+
+        fake.spec().replicas = 3;
+        let summary = fake.run(20).summary.clone();
+
+        assert!(summary.ends_with("has yet to answer"), "{summary}");
+        assert_eq!(Vec::from_iter(fake.members.keys().map(|id| id.0)), Vec::from_iter(1..=kept));
+    }
+}
+
 /// Fault: the status offered `recover` for the volume of another server. It failed, and no deletion of that volume helped any more.
 #[test]
 fn old_files_that_a_member_cannot_use_are_no_data_to_recover_from() {
