@@ -11,7 +11,6 @@ use anyhow::ensure;
 use futures::FutureExt as _;
 use hyper::StatusCode;
 use k8s_openapi::api::authentication::v1::SelfSubjectReview;
-use k8s_openapi::api::core::v1::Namespace;
 use kube::api::{Api, ListParams, PostParams};
 use kube::{Resource as _, ResourceExt as _};
 use tokio::task::JoinHandle;
@@ -187,22 +186,6 @@ impl Cluster {
             }
         };
         Ok(self.installation.get_or_try_init(|| ask).await?.as_str())
-    }
-
-    /// Whether Kubernetes deletes this namespace. False if the operator cannot tell. The reviews remember the answer.
-    pub async fn is_terminating(&self, namespace: &str) -> bool {
-        let Ok(found) = Api::<Namespace>::all(self.client.clone()).get_metadata(namespace).await else {
-            return false;
-        };
-
-        let is_terminating = found.metadata.deletion_timestamp.is_some();
-        let mut deleted = self.deleted_namespaces.lock();
-        if is_terminating {
-            deleted.insert(namespace.to_owned());
-        } else {
-            deleted.remove(namespace);
-        }
-        is_terminating
     }
 }
 

@@ -156,7 +156,7 @@ async fn is_being_deleted(ensemble: &ZkEnsemble, shared: &ControllerState) -> bo
     }
 
     let namespace = ensemble.namespace().unwrap_or_default();
-    let check = shared.cluster.is_namespace_terminating(&namespace);
+    let check = shared.cluster.is_terminating(&namespace);
     tokio::time::timeout(NAMESPACE_CHECK_LIMIT, check).await.unwrap_or(false)
 }
 
