@@ -189,8 +189,11 @@ impl Peer {
             members.extend(self.member.members().committed.observers());
         }
 
-        members.remove(&self.member.my_id());
-        for member in members {
+        self.ask_each(parts, members);
+    }
+
+    pub(super) fn ask_each(&self, parts: &mut CtxParts<'_>, members: impl IntoIterator<Item = ServerId>) {
+        for member in members.into_iter().filter(|member| *member != self.member.my_id()) {
             self.ask(parts, member);
         }
     }

@@ -38,7 +38,10 @@ impl Peer {
         } else if self.takes_quarantined_files_back(parts) {
             return;
         } else {
-            self.ask_observers(parts);
+            // An observer repeats its report at ever longer intervals, so a voter without data asks for it.
+            if self.member.data_state.is_blank() && !self.member.is_observer() {
+                self.ask_each(parts, self.member.members().committed.observers());
+            }
             self.wait_without_history()
         };
 
@@ -89,15 +92,6 @@ impl Peer {
     pub(super) fn observer_beyond_voters(&self) -> Option<AwaitedObserver> {
         let observers: Vec<ServerId> = self.member.members().committed.observers().collect();
         self.replies.awaited_observer(&observers, self.replies.highest_position(self.position_in_files()))
-    }
-
-    /// An observer repeats its report at ever longer intervals, so a voter without data asks for it.
-    fn ask_observers(&self, parts: &mut CtxParts<'_>) {
-        if self.member.data_state.is_blank() && !self.member.is_observer() {
-            for observer in self.member.members().committed.observers() {
-                self.ask(parts, observer);
-            }
-        }
     }
 
     /// The wait of the other voters, if the running ones would be a quorum with their votes.
