@@ -37,6 +37,7 @@ pub mod ports;
 pub mod proxy;
 mod record;
 pub mod server;
+mod session_secret;
 pub mod status;
 mod synchronization;
 pub mod tls;

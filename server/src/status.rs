@@ -49,11 +49,17 @@ pub fn print(config: &Config, as_json: bool, out: &mut dyn Write) -> anyhow::Res
             mode.as_ref().ok().map(|line| &line[MODE.len()..]),
             mode.as_ref().err().map(|error| format!("{error:#}")),
         );
-        writeln!(
-            out,
-            "{}",
-            json!({"host": host, "port": address.port, "tls": secure, "mode": name, "error": error})
-        )?;
+        // Only the server's user can ask for this.
+        let state = name.and_then(|_| public_state(config).ok()?.ok());
+        let answer = json!({
+            "host": host,
+            "port": address.port,
+            "tls": secure,
+            "mode": name,
+            "secret_session_passwords": state.and_then(|state| state.secret_session_passwords),
+            "error": error,
+        });
+        writeln!(out, "{answer}")?;
         return mode.map(drop);
     }
     writeln!(out, "Client port found: {}. Client address: {host}. Client SSL: {secure}.", address.port)?;
@@ -70,13 +76,14 @@ fn with_members(config: &Config, why: String) -> String {
 }
 
 /// Asks the member on its control socket.
+fn public_state(config: &Config) -> anyhow::Result<Reply<PublicState>> {
+    let answer = over_socket(&config.storage.data_dir, &serde_json::to_vec(&Question::State)?, TIMEOUT)?;
+    Ok(serde_json::from_slice(&answer)?)
+}
+
 fn why_not_serving(config: &Config) -> String {
-    let ask = || {
-        let answer = over_socket(&config.storage.data_dir, &serde_json::to_vec(&Question::State)?, TIMEOUT)?;
-        anyhow::Ok(serde_json::from_slice::<Reply<PublicState>>(&answer)?)
-    };
     let file = config.file.as_deref().unwrap_or(Path::new("zoo.cfg")).display();
-    match ask() {
+    match public_state(config) {
         // The member does not know its configuration file, and a person should be able to paste the command.
         Ok(Ok(PublicState { obstacle: Some(obstacle), .. })) => {
             ["trust", "initialize", "resync"].into_iter().fold(format!("the server {obstacle}"), |text, command| {

@@ -206,8 +206,9 @@ pub struct ZkEnsembleSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auth: Option<AuthSpec>,
 
-    /// Whether members derive the passwords of sessions from a secret. Otherwise, as with the Java server, a client that knows
-    /// the id of a session can take it over. A change takes three rolling restarts, and ends no session.
+    /// Needed only for servers of 0.4.0, because later ones generate a secret by themselves. Whether the operator gives the members
+    /// a secret for the passwords of sessions. Without a secret, a client that knows the id of a session can take it over. A change
+    /// takes three rolling restarts, and ends no session.
     #[serde(default, skip_serializing_if = "is_default")]
     pub secret_session_passwords: bool,
 

@@ -137,6 +137,9 @@ pub struct ServerStatus<Id = i64> {
     pub client_port: u16,
     /// Sessions of the ensemble that it knows.
     pub sessions: u64,
+    /// Whether a new session gets a secret password, and cannot be resumed with Java's. None for a server of 0.4.0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub secret_session_passwords: Option<bool>,
     /// Whether its tree has records of chroots, which `/operator/chroots` lists.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_chroots: bool,

@@ -104,6 +104,8 @@ pub(crate) const TABLE: &[(Topic, &[Key])] = &[
         number("clientPort", 0, PORT).parsed(),
         text("clientPortAddress").or("0.0.0.0").parsed(),
         number("clientPortListenBacklog", ANY, INT).or("-1").parsed().spec(Within(1, 65_535)),
+        flag("autoSessionSecret").or("true").spec(Plain)
+            .own("With `false` on any member, the ensemble gives out the [session passwords](server.md#session-passwords) of Java ZooKeeper, and still accepts its own. Set it before a rollback to Java or to 0.4.0"),
         flag("clientTcpKeepAlive").or("false").spec(Plain),
         flag("emulate353TTLNodes").or("false").spec(Plain),
         flag("enforceQuota").or("false").spec(Plain),
@@ -123,7 +125,7 @@ pub(crate) const TABLE: &[(Topic, &[Key])] = &[
         number("nio.sessionlessCnxnTimeout", 1, INT).or("10000").spec(Within(1, BILLION)),
         flag("readonlymode.enabled").or("false").bare().spec(Plain),
         text("sessionSecretFile").protects().reloads(NEW_CONNECTIONS)
-            .own("A file with the secret for [session passwords](server.md#session-passwords), which keeps a client from taking over the session of another. The server also reloads the content of this file"),
+            .own("A file with a secret of your own for [session passwords](server.md#session-passwords), in place of the one that the members generate. The server also reloads the content of this file"),
         number("znode.container.checkIntervalMs", 1, 86_400_000).or("60000").bare().spec(Within(1, 86_400_000)),
         number("znode.container.maxNeverUsedIntervalMs", 0, INT).or("0").bare().spec(Within(0, BILLION)),
         number("znode.container.maxPerMinute", 1, 60_000_000).or("10000").bare().spec(Within(1, 60_000_000)),

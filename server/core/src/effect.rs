@@ -17,6 +17,7 @@ use crate::ids::{ConnId, LinkId};
 use crate::job::Job;
 pub use crate::role::EndCause;
 use crate::role::Role;
+use crate::session::secret::Keyring;
 use crate::tree::DataTree;
 use crate::watch::{Burst, Delivery};
 
@@ -104,6 +105,9 @@ pub enum Effect {
     },
     /// The configuration has changed, and with it maybe the addresses of the members, this one's included.
     Members(Configurations),
+    /// Store the keyring beside the ordered disk operations, and try again if that fails. Then set
+    /// [`crate::session::secret::GeneratedSecret::stored`].
+    StoreKeyring(Keyring),
     /// Answers [`crate::Input::Action`].
     ActionDone {
         id: ActionId,

@@ -36,6 +36,8 @@
 //!   also on the heartbeat link (`HeartbeatLink` in `zab/heartbeat_link.rs`).
 //! - A touch ([`input::ClientCommand::Touch`]) says that a session was heard from. A session is resumed when
 //!   its client connects again. A local session is known only to the member of its client.
+//! - The keyring ([`session::secret::Keyring`]) has the generated secret for the passwords of sessions. It is
+//!   in use in each odd phase, and a tag ([`session::secret::SessionTag`]) marks the sessions of that phase.
 //! - Parked connections ([`shared::Service::Parking`]) stay open while the leader changes.
 //! - A seen configuration ([`config::Configurations::seen`]) is proposed and not yet committed. A committed
 //!   one is in force once its file is durable (`zab/member/configuration.rs`).

@@ -297,6 +297,8 @@ pub const ALL: &[(&str, &str)] = &[
     ("joins_before_it_reads_back", "a learner serves before it has applied the history that it has evicted"),
     ("leaving_voter_never_covers", "a member never resyncs for a candidate that a logged proposal removes"),
     ("lineage_after_snapshot", "the epochs before a snapshot are recorded only with the next heartbeat"),
+    ("java_password_stays_right", "Java's password resumes a session that has got a secret one"),
+    ("secret_ends_with_its_use", "a member refuses secret passwords once it gives out Java's again"),
     ("expiry_lost", "an expired session's ephemerals survive on followers (ZOOKEEPER-5010, 4837)"),
 ];
 

@@ -11,6 +11,7 @@ use parking_lot::{Mutex, RwLock};
 use crate::backlog::Backlog;
 use crate::config::MemoryBudget;
 use crate::pool::Pool;
+use crate::session::secret::{GeneratedSecret, SessionTag};
 use crate::time::Instant;
 use crate::tree::DataTree;
 use crate::watch::WatchManager;
@@ -63,6 +64,8 @@ pub struct Shared {
     pub heals_alone: AtomicBool,
     /// It follows a resize of the container.
     pub memory: RwLock<MemoryBudget>,
+    /// The adapter sets it before it starts the core. Its lock comes last, and is never held while another is taken.
+    pub session_secret: RwLock<GeneratedSecret>,
     /// An [`Extensions`].
     extensions: AtomicU8,
     /// A [`Service`].
@@ -99,6 +102,11 @@ impl Shared {
 
     pub(crate) fn set_extensions(&self, extensions: Extensions) {
         self.extensions.store(extensions as u8, Ordering::Release);
+    }
+
+    /// The tag for the id of a new session.
+    pub(crate) fn session_tag(&self) -> Option<SessionTag> {
+        self.session_secret.read().keyring().tag_in_use()
     }
 
     /// True while the role allows clients everything.

@@ -22,6 +22,7 @@ pub mod outage;
 pub mod prng;
 pub mod run;
 pub mod scenario;
+mod secrets;
 pub mod storage;
 pub mod sweep;
 pub mod trace;

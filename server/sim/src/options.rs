@@ -200,6 +200,8 @@ pub struct Options {
     pub keeper: bool,
     /// The machine that runs with `keeper.extensions=false`.
     pub plain_member: Option<i64>,
+    /// The members have the generated secret for the passwords of sessions.
+    pub session_secret: bool,
     /// Some clients send large values then, and have large sessions.
     pub slowness: Option<Slowness>,
     /// The slowness is the only fault, so no role and no connection may end.
@@ -292,6 +294,7 @@ impl Options {
             proxied: seed % 8 == 7 || seed % 64 == 49,
             keeper: seed % 7 == 3,
             plain_member: (seed % 21 == 3 && !standalone).then_some(1 + (seed / 21 % voters) as i64),
+            session_secret: seed % 4 == 3,
             slowness: None,
             only_busy: false,
             heartbeat_links: true,

@@ -73,7 +73,7 @@ pub fn decode_snapshot(bytes: &Bytes, zxid: Zxid) -> Result<DataTree, String> {
     }
 }
 
-/// The packet without the additions for comparisons, log repairs, leases, parking and heartbeat links.
+/// The packet without the additions for comparisons, log repairs, leases, parking, heartbeat links and the keyring.
 pub fn as_java(packet: &QuorumPacket) -> QuorumPacket {
     let ours = [
         "compares",
@@ -88,7 +88,7 @@ pub fn as_java(packet: &QuorumPacket) -> QuorumPacket {
         "heartbeats",
         "owes-more",
     ];
-    without(packet, |name| name.starts_with("tree-") || ours.contains(&name))
+    without(packet, |name| name.starts_with("tree-") || name.starts_with("keyring") || ours.contains(&name))
 }
 
 pub fn without(packet: &QuorumPacket, is_left_out: impl Fn(&str) -> bool) -> QuorumPacket {

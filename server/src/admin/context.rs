@@ -87,6 +87,12 @@ impl Admin {
         self.tls.iter().find(|(port, _)| *port == "client").map(|(_, tls)| tls)
     }
 
+    /// Whether a new session gets a secret password, and cannot be resumed with Java's.
+    pub(super) fn has_secret_session_passwords(&self) -> bool {
+        self.config.live.get().session_passwords.refuse_upstream()
+            || self.shared.session_secret.read().keyring().is_in_use()
+    }
+
     /// A copy of the tree, which shares its nodes, so that a long report delays no write.
     pub(super) fn tree(&self) -> DataTree {
         self.shared.tree.read().clone()

@@ -114,6 +114,7 @@ pub(super) fn server_status(admin: &Admin, peer_status: &PeerStatus) -> ServerSt
         synchronization: admin.record.synchronization(),
         reload: admin.config.live.get().reload_status.clone(),
         users_refused_at: admin.config.sasl.refused_at.read().clone(),
+        secret_session_passwords: Some(admin.has_secret_session_passwords()),
         has_chroots: records(&admin.tree()).next().is_some(),
         heals_alone: admin.shared.heals_alone.load(Ordering::Relaxed),
         zone: admin.config.peer.rules.keeper_extensions.then(|| admin.shared.zone.read().to_string()),

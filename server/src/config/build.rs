@@ -276,6 +276,7 @@ fn build(settings: &mut Settings, sources: &Sources, initial_text: String) -> Op
         own_line,
         home,
         ensemble_ids: read_ensemble_ids(settings),
+        auto_session_secret: settings.flag("autoSessionSecret"),
         following: None,
         overruled: choice.overruled,
         peer,

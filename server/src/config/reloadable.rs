@@ -49,6 +49,8 @@ pub struct Reloadable {
     pub handshakes_max: usize,
     /// `sessionSecretFile`.
     pub session_passwords: SessionPasswords,
+    /// Whether that key is set. Its file then decides about all passwords, even if it has only the line `upstream`.
+    pub has_secret_file: bool,
     /// `autopurge.snapRetainCount`, at least 3.
     pub snap_retain_count: usize,
     /// `autopurge.purgeInterval`; `None`: never.
@@ -86,6 +88,7 @@ pub(super) fn read_reloadable(settings: &mut Settings, tick_ms: u64, text: &str)
         connection_throttle: read_connections(settings),
         handshakes_max: read_limit(settings, "netty.server.outstandingHandshake.limit"),
         session_passwords: read_session_passwords(settings),
+        has_secret_file: settings.text("sessionSecretFile").is_some(),
         words: read_words(settings),
         snap_retain_count: usize::try_from(retain).unwrap_or(usize::MAX),
         purge_interval: settings.interval_or_off("autopurge.purgeInterval"),

@@ -33,6 +33,8 @@ pub struct Config {
     pub overruled: Option<Overruled>,
     /// `ensemble.id`.
     pub ensemble_ids: Vec<String>,
+    /// `autoSessionSecret`.
+    pub auto_session_secret: bool,
     /// Present while the `follow.*` settings apply.
     pub following: Option<Following>,
     /// The settings of the core.

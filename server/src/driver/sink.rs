@@ -6,6 +6,7 @@
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
+use std::sync::mpsc::Sender;
 use std::time::Instant;
 
 use foldhash::fast::FixedState;
@@ -17,6 +18,7 @@ use zk_core::config::TreeAge;
 use zk_core::effect::{ClientMessage, Effect, HaltReason, IoId, Observation, PersistOp, Sink, SyncMode};
 use zk_core::input::{ConnId, LinkId};
 use zk_core::peer_status::Role;
+use zk_core::session::secret::Keyring;
 use zk_core::watch::EventKind;
 use zk_jute::quorum::{PacketType, QuorumPacket};
 use zk_jute::request::WatcherEvent;
@@ -49,6 +51,8 @@ pub struct DriverSink {
     links: HashMap<LinkId, Arc<Link>, FixedState>,
     storage: StorageHandle,
     worker: Worker,
+    /// To the thread that stores the generated secret.
+    keyrings: Sender<Keyring>,
     election: Option<Arc<ElectionPort>>,
     quorum: Option<Arc<QuorumPort>>,
     members: Arc<Members>,
@@ -83,7 +87,7 @@ pub struct DriverSink {
 
 impl DriverSink {
     pub fn new(
-        (storage, worker, audit): (StorageHandle, Worker, AuditQueue),
+        (storage, worker, audit, keyrings): (StorageHandle, Worker, AuditQueue, Sender<Keyring>),
         (election, quorum): (Option<Arc<ElectionPort>>, Option<Arc<QuorumPort>>),
         members: Arc<Members>,
         (metrics, record): (Arc<Metrics>, Arc<Record>),
@@ -94,6 +98,7 @@ impl DriverSink {
             links: HashMap::default(),
             storage,
             worker,
+            keyrings,
             election,
             quorum,
             members,
@@ -458,6 +463,8 @@ impl Sink for DriverSink {
                 }
             }
             Effect::Members(members) => self.members.set(members),
+            // The thread ends only with this sender.
+            Effect::StoreKeyring(keyring) => drop(self.keyrings.send(keyring)),
             Effect::ActionDone { id, result } => {
                 // The receiver is gone if the caller stopped waiting.
                 if let Some(reply) = self.admin_actions.remove(&id) {

@@ -36,6 +36,7 @@ use zk_core::client::{
     ClientConfig, ClientLimits, LargeRequests, OUTSTANDING_BYTES_MAX, RequestThrottle, Tenants,
 };
 use zk_core::effect::HaltReason;
+use zk_core::session::secret::GeneratedSecret;
 use zk_core::time::Instant;
 use zk_core::tree::understand_old_ttls;
 use zk_core::{Input, Shared};
@@ -77,6 +78,7 @@ use crate::ports::election_port::ElectionPort;
 use crate::ports::loop_permits::LoopPermits;
 use crate::ports::quorum_port::QuorumPort;
 use crate::record::Record;
+use crate::session_secret;
 
 /// How long the last answers to clients and to the control socket may take after the halt.
 const LAST_ANSWERS_LIMIT: Duration = Duration::from_secs(2);
@@ -196,6 +198,7 @@ pub struct Running {
 /// Starts a server in this process. The caller may drop the future: it waits only before it changes data.
 pub async fn launch(sources: Sources) -> Result<Running, StartError> {
     let (config, security) = prepare(sources.clone()).await?;
+    let secret = load_session_secret(config.clone()).await.context("the secret for session passwords")?;
     let threads = ClientThreads::start(config.peer.memory.limit).context("threads for clients")?;
     let (sockets, long_work) = (threads.sockets.clone(), threads.long_work.clone());
     // A socket or a task belongs to the runtime that is entered at its creation.
@@ -210,7 +213,7 @@ pub async fn launch(sources: Sources) -> Result<Running, StartError> {
     record_memory_damage(config.storage.data_dir.clone());
     let (lifecycle, announce) = Lifecycle::new();
     let audited = config.peer.rules.audit;
-    let server = Server::build(config, security, &lifecycle, announce, long_work)?;
+    let server = Server::build(config, security, secret, &lifecycle, announce, long_work)?;
     let (driver, connections) = (server.admin.driver.clone(), server.admin.connections.clone());
     let questions = insight::on_socket(server.admin.clone(), server.admin_thread.clone());
     let socket_file =
@@ -248,6 +251,11 @@ async fn prepare(sources: Sources) -> Result<(Arc<Config>, PortSecurity), StartE
     });
     let (config, security) = read.await.context("reading the configuration")??;
     Ok((Arc::new(config), security))
+}
+
+/// On a thread of its own, as [`prepare`]. A standalone server may create the file.
+async fn load_session_secret(config: Arc<Config>) -> io::Result<GeneratedSecret> {
+    tokio::task::spawn_blocking(move || session_secret::load(&config)).await?
 }
 
 /// How serving ended.
@@ -335,6 +343,7 @@ impl Server {
     fn build(
         config: Arc<Config>,
         security: PortSecurity,
+        secret: GeneratedSecret,
         lifecycle: &Lifecycle,
         announce: watch::Sender<Option<HaltReason>>,
         long_work: runtime::Handle,
@@ -370,7 +379,9 @@ impl Server {
         let admin_actions =
             ActionHandler::new((driver.clone(), dialer), disk, shared.clone(), &config, lifecycle.clone());
         let (ports, reports) = ((election.clone(), quorum.clone()), (metrics.clone(), record.clone()));
-        let threads = (storage_handle, Worker::start(driver.clone())?, AuditQueue::start()?);
+        *shared.session_secret.write() = secret;
+        let keyrings = session_secret::start_writer(&config.storage.data_dir, shared.clone())?;
+        let threads = (storage_handle, Worker::start(driver.clone())?, AuditQueue::start()?, keyrings);
         let sink = DriverSink::new(threads, ports, members.clone(), reports, config.peer.timing.heartbeat_ms);
         thread::Builder::new().name("storage".to_owned()).spawn(move || storage.run())?;
         let core = Driver::new(config.peer.clone(), shared.clone(), sink, receiver, clock, published.clone());

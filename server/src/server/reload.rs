@@ -11,6 +11,7 @@ use zk_core::time::Instant;
 use super::descriptors;
 use crate::config::{Config, FileContents, Reloadable, Sources};
 use crate::ports::client_port::ClientPort;
+use crate::session_secret;
 
 /// Pause between two readings. They open the file by its name, so they also see a replaced link.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -64,6 +65,7 @@ fn apply(port: &ClientPort, new: Reloadable) {
     if new.connection_throttle != old.connection_throttle {
         *port.admin.limits.connections.write() = throttle(config, &new, port.clock.now().mono);
     }
+    port.shared.session_secret.write().is_wanted = session_secret::is_wanted(config, &new);
     let before = ClientConfig::clone(&port.config.read());
     *port.config.write() = Arc::new(ClientConfig {
         min_session_timeout_ms: new.min_session_timeout,

@@ -52,7 +52,8 @@ def write_more(member, label):
 @pytest.mark.parametrize("order", ((JAVA, OURS), (OURS, JAVA)), ids=("java-then-ours", "ours-then-java"))
 def test_a_standalone_data_directory_changes_hands_there_and_back(tmp_path, order, end):
     first_impl, second_impl = order
-    settings = {"snapCount": SNAP_COUNT}
+    # The Java server knows only its own session passwords, and ignores this key.
+    settings = {"snapCount": SNAP_COUNT, "autoSessionSecret": "false"}
     first = Member(tmp_path, first_impl, settings=settings).start()
     raw = write_history(first, "history")
     before = tree_at(first)

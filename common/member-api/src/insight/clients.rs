@@ -48,6 +48,8 @@ pub struct PublicState {
     pub members: Vec<i64>,
     /// Connections with a session.
     pub connections: u64,
+    /// As in [`crate::ServerStatus`].
+    pub secret_session_passwords: Option<bool>,
     /// Its wall clock, in milliseconds since 1970.
     pub clock_ms: i64,
     pub uptime_ms: u64,

@@ -28,6 +28,10 @@ pub enum CloseReason {
     SessionInvalid(SessionId),
     #[error("wrong password for session {0}")]
     WrongPassword(SessionId),
+    #[error(
+        "the password for session {0} may be guessed, or this member lacks the secret for it; the client must try another server"
+    )]
+    UnprovenPassword(SessionId),
     #[error("authentication failed: {0}")]
     AuthFailed(String),
     #[error(

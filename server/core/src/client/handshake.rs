@@ -17,6 +17,7 @@ use super::session::Connecting;
 use super::wire::Wire;
 use super::{ClientConn, CloseReason};
 use crate::input::ClientCommand;
+use crate::session::secret::PasswordVerdict;
 use crate::shared::Service;
 use crate::time::Now;
 
@@ -95,12 +96,9 @@ impl ClientConn {
         let timeout_ms = self.session.timeout_ms();
         let command = match self.session.claimed() {
             None => ClientCommand::CreateSession { timeout_ms },
-            Some(session) if self.config.passwords.accept(session, &request.password) => {
-                ClientCommand::Reattach { session, timeout_ms }
-            }
             Some(session) => {
-                self.say_expired(request.read_only);
-                return Err(CloseReason::WrongPassword(session));
+                self.check_password(session, request)?;
+                ClientCommand::Reattach { session, timeout_ms }
             }
         };
 
@@ -112,6 +110,26 @@ impl ClientConn {
             self.commands.push(ClientCommand::Movable);
         }
         Ok(())
+    }
+
+    fn check_password(&mut self, session: SessionId, request: &ConnectRequest) -> Result<(), CloseReason> {
+        let verdict = self.shared.session_secret.read().keyring().judge(
+            &self.config.passwords,
+            session,
+            &request.password,
+        );
+        if verdict == PasswordVerdict::Right {
+            return Ok(());
+        }
+
+        // A client that hears "expired" gives its session up. Without an answer, it tries another member, until the session ends.
+        if verdict == PasswordVerdict::Unproven && self.shared.tree.read().session_timeout(session).is_some()
+        {
+            return Err(CloseReason::UnprovenPassword(session));
+        }
+
+        self.say_expired(request.read_only);
+        Err(CloseReason::WrongPassword(session))
     }
 
     /// Limits how fast sessions are opened and resumed (`connection_throttle_*`).
@@ -148,8 +166,8 @@ impl ClientConn {
         }
 
         self.confirm_resumption();
-        let password = Bytes::copy_from_slice(&self.config.passwords.give(session));
-        self.respond(timeout_ms, session, password, read_only);
+        let password = self.shared.session_secret.read().keyring().give(&self.config.passwords, session);
+        self.respond(timeout_ms, session, Bytes::copy_from_slice(&password), read_only);
     }
 
     pub(super) fn on_session_invalid(&mut self) {

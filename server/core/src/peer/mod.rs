@@ -267,6 +267,10 @@ impl Peer {
                 }
             }
             Input::Link { link, event } => self.link(parts, link, event),
+            // A leader does this with its heartbeat.
+            Input::Tick if matches!(self.role, RoleState::Standalone(_)) => {
+                parts.ctx(&mut self.member).lead_secret([])
+            }
             Input::Tick => {}
             Input::Drain => self.begin_drain(parts),
             Input::Action { id, action } => self.accept_action(parts, id, action),

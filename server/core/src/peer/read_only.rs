@@ -41,7 +41,7 @@ impl ReadOnlyService {
             ClientCommand::CreateSession { timeout_ms } => {
                 let session = {
                     let tree = ctx.member.shared.tree.read();
-                    sessions.next(|id| tree.session_timeout(id).is_some())
+                    sessions.next(ctx.member.shared.session_tag(), |id| tree.session_timeout(id).is_some())
                 };
                 ctx.member.clients.attach(
                     session,

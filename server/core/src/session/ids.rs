@@ -2,6 +2,8 @@
 
 use zk_jute::{ServerId, SessionId};
 
+use super::secret::SessionTag;
+
 /// Marks a container node in `ephemeralOwner`, so no session may have it as its id.
 const CONTAINER_OWNER: i64 = i64::MIN;
 
@@ -22,10 +24,10 @@ impl SessionIds {
     }
 
     /// An id that this member has not given out since it started counting, and that is not `taken` by a session from
-    /// before (a clock set back could lead there). Never 0.
-    pub fn next(&mut self, taken: impl Fn(SessionId) -> bool) -> SessionId {
+    /// before (a clock set back could lead there). Never 0. It has the `tag`, if there is one.
+    pub fn next(&mut self, tag: Option<SessionTag>, taken: impl Fn(SessionId) -> bool) -> SessionId {
         loop {
-            let id = SessionId(self.next);
+            let id = tag.map_or(SessionId(self.next), |tag| tag.put_into(SessionId(self.next)));
             self.next = self.next.wrapping_add(1);
             // Ends: only finitely many sessions are open, and each step looks at another id.
             if id.0 != 0 && id.0 != CONTAINER_OWNER && !taken(id) {

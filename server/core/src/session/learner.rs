@@ -7,6 +7,7 @@ use bytes::Bytes;
 use zk_jute::{DecodeError, Reader, ServerId, SessionId, Writer};
 
 use super::SessionIds;
+use super::secret::SessionTag;
 
 /// Bytes of one touch on the wire: session and timeout.
 const TOUCH_LEN: usize = 8 + 4;
@@ -27,8 +28,8 @@ impl LearnerSessions {
     }
 
     /// An id for a new session that the leader will create; `taken` tells which ids the tree holds.
-    pub fn next_id(&mut self, taken: impl Fn(SessionId) -> bool) -> SessionId {
-        self.ids.next(taken)
+    pub fn next_id(&mut self, tag: Option<SessionTag>, taken: impl Fn(SessionId) -> bool) -> SessionId {
+        self.ids.next(tag, taken)
     }
 
     /// The session was heard from; `timeout_ms` is what it negotiated.

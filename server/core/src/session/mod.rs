@@ -8,6 +8,7 @@ mod ids;
 mod learner;
 mod local;
 mod passwords;
+pub mod secret;
 mod tracker;
 
 pub use ids::SessionIds;

@@ -1,4 +1,5 @@
-//! Which passwords let a client resume its session.
+//! The passwords that the settings of a member choose. They serve each session that the [generated secret](super::secret) does
+//! not.
 
 use std::fmt;
 
@@ -19,16 +20,19 @@ pub enum Derivation {
 
 impl Derivation {
     fn password(&self, session: SessionId) -> [u8; 16] {
-        let secret = match self {
-            Self::Upstream => return session_password(session),
-            Self::Secret(secret) => secret,
-        };
-        let mut mac = Hmac::<Sha256>::new_from_slice(secret).expect("HMAC takes a key of any length");
-        mac.update(&session.0.to_be_bytes());
-        let mut password = [0; 16];
-        password.copy_from_slice(&mac.finalize().into_bytes()[..16]);
-        password
+        match self {
+            Self::Upstream => session_password(session),
+            Self::Secret(secret) => keyed_password(secret, session),
+        }
     }
+}
+
+pub(super) fn keyed_password(secret: &[u8], session: SessionId) -> [u8; 16] {
+    let mut mac = Hmac::<Sha256>::new_from_slice(secret).expect("HMAC takes a key of any length");
+    mac.update(&session.0.to_be_bytes());
+    let mut password = [0; 16];
+    password.copy_from_slice(&mac.finalize().into_bytes()[..16]);
+    password
 }
 
 impl fmt::Debug for Derivation {
@@ -57,6 +61,11 @@ impl SessionPasswords {
     /// The password that a client gets with its session.
     pub fn give(&self, session: SessionId) -> [u8; 16] {
         self.given.password(session)
+    }
+
+    /// True if no client can resume a session with Java's password.
+    pub fn refuse_upstream(&self) -> bool {
+        self.given != Derivation::Upstream && !self.also_accepted.contains(&Derivation::Upstream)
     }
 
     /// True if `password` lets a client resume `session`.

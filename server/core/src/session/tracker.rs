@@ -10,6 +10,7 @@ use foldhash::fast::FixedState;
 use zk_jute::{ErrorCode, ServerId, SessionId};
 
 use super::SessionIds;
+use super::secret::SessionTag;
 use crate::time::{Instant, Now};
 
 /// Sessions that one call of [`SessionTracker::expired`] may return. Bounds the burst of `closeSession` transactions after
@@ -89,9 +90,15 @@ impl SessionTracker {
     }
 
     /// Takes in a new session of a client of this member and returns its id, which is none of the `taken` ones.
-    pub fn create(&mut self, timeout_ms: i32, now: Now, taken: impl Fn(SessionId) -> bool) -> SessionId {
+    pub fn create(
+        &mut self,
+        timeout_ms: i32,
+        now: Now,
+        tag: Option<SessionTag>,
+        taken: impl Fn(SessionId) -> bool,
+    ) -> SessionId {
         let sessions = &self.sessions;
-        let session = self.ids.next(|id| sessions.contains_key(&id) || taken(id));
+        let session = self.ids.next(tag, |id| sessions.contains_key(&id) || taken(id));
         self.add(session, timeout_ms, now);
         session
     }

@@ -1,6 +1,6 @@
 //! What this server adds to the packets of ZAB. `PROTOCOL.md` has the table.
 //!
-//! Each addition is an identity in the `auth_info` of a packet: the scheme is its name, and the id a decimal number. Java servers
+//! Each addition is an identity in the `auth_info` of a packet: the scheme is its name, and the id a decimal number or a keyring. Java servers
 //! ignore names that they do not know. A Java learner returns all identities of a PING, so no name that a
 //! leader reads in a PING may be one that it sends, except `round`. A returned `round` is the right answer, because it names the
 //! PING that the learner answers. `beside` also travels both ways, but only on heartbeat links, which Java learners do not open.
@@ -14,6 +14,7 @@ use zk_jute::records::Id;
 use zk_jute::{ServerId, Zxid};
 
 use crate::recovery::tree_comparison::TreeReport;
+use crate::session::secret::Keyring;
 use crate::shared::Extensions;
 use crate::time::Instant;
 use crate::tree::Fingerprint;
@@ -98,8 +99,13 @@ pub(super) const GAP_NEXT: FlagAddition = FlagAddition("gap-next");
 /// The answer: the acknowledged position of the sender, which is its current epoch and its last zxid.
 pub(super) const LAST_ACKED_EPOCH: NumberAddition<u64> = NumberAddition::named("claim-epoch");
 pub(super) const LAST_ACKED_ZXID: NumberAddition<Zxid> = NumberAddition::named("claim-zxid");
+/// LEADERINFO and PING of a leader, only for a learner that has sent a [`SecretReport`]: the leader's keyring.
+pub(super) const LEADERS_KEYRING: KeyringAddition = KeyringAddition("keyring");
 
-// These travel in groups, which the functions below write and read: the table of epochs, the match zxids, and a `TreeReport`.
+// These travel in groups, which the functions below write and read: a `SecretReport`, the table of epochs, the match zxids, and a
+// `TreeReport`.
+const LEARNERS_KEYRING: KeyringAddition = KeyringAddition("keyring-own");
+const KEYRING_READY: NumberAddition<u64> = NumberAddition::named("keyring-ready");
 const EPOCH_END: NumberAddition<Zxid> = NumberAddition::named("epoch-end");
 const EPOCH_TIME: NumberAddition<u64> = NumberAddition::named("epoch-time");
 const MATCH_ZXID_OF: NumberAddition<u64> = NumberAddition::named("floor-of");
@@ -191,6 +197,45 @@ impl FlagAddition {
 
     pub(super) fn is_set(&self, packet: &QuorumPacket) -> bool {
         NumberAddition::<u64>::named(self.0).read(packet) == Some(1)
+    }
+}
+
+/// An addition whose value is the text of a keyring.
+#[derive(Debug)]
+pub(super) struct KeyringAddition(&'static str);
+
+impl KeyringAddition {
+    pub(super) fn add(&self, mut packet: QuorumPacket, keyring: &Keyring) -> QuorumPacket {
+        let id = Id { scheme: self.0.into(), id: keyring.to_text().into() };
+        packet.auth_info.get_or_insert_default().push(id);
+        packet
+    }
+
+    pub(super) fn read(&self, packet: &QuorumPacket) -> Option<Keyring> {
+        Keyring::parse(&packet.auth_info.iter().flatten().find(|id| &*id.scheme == self.0)?.id)
+    }
+}
+
+/// What a learner says about the generated secret, in FOLLOWERINFO and in each PING to a leader that has a keyring.
+#[derive(Debug)]
+pub(crate) struct SecretReport {
+    pub keyring: Keyring,
+    /// The learner and its observers, if all of them have stored this keyring and agree to its use. Otherwise none.
+    pub ready: Vec<ServerId>,
+}
+
+impl SecretReport {
+    pub(super) fn add_to(&self, packet: QuorumPacket) -> QuorumPacket {
+        let packet = LEARNERS_KEYRING.add(packet, &self.keyring);
+        self.ready.iter().fold(packet, |packet, id| KEYRING_READY.add(packet, id.0.cast_unsigned()))
+    }
+
+    pub(super) fn read(packet: &QuorumPacket) -> Option<Self> {
+        let keyring = LEARNERS_KEYRING.read(packet)?;
+        Some(Self {
+            keyring,
+            ready: KEYRING_READY.all(packet).map(|id| ServerId(id.cast_signed())).collect(),
+        })
     }
 }
 
@@ -335,6 +380,11 @@ mod tests {
             (LOG_END.add(LONG_DIFF.add_if(PING, true), Zxid(5)), "long-diff=1 log-end=5"),
             (EPOCH_TIME.add(EPOCH_END.add(PING, Zxid(5)), 6), "epoch-end=5 epoch-time=6"),
             (MATCH_ZXID.add(MATCH_ZXID_OF.add(PING, 2), Zxid(5)), "floor-of=2 floor=5"),
+            (
+                SecretReport { keyring: Keyring::default(), ready: vec![ServerId(2)] }
+                    .add_to(LEADERS_KEYRING.add(PING, &Keyring::parse("3 a").expect("a keyring"))),
+                "keyring=3 0000000000000000000000000000000a keyring-own=0 keyring-ready=2",
+            ),
         ];
         for (packet, expected) in &packets {
             assert_eq!(text(packet), *expected);

@@ -14,7 +14,9 @@ use zk_jute::quorum::{LearnerInfo, PacketType, QuorumPacket};
 use zk_jute::txn::LoggedTxn;
 use zk_jute::{Epoch, Reader, ServerId, SessionId, Zxid};
 
-use super::additions::{COMPARES, CONTRADICTS_LOG, DIVERGED, HEARTBEATS, LOG_END, LONG_DIFF, add_epochs};
+use super::additions::{
+    COMPARES, CONTRADICTS_LOG, DIVERGED, HEARTBEATS, LOG_END, LONG_DIFF, SecretReport, add_epochs,
+};
 use super::heartbeat::PingAnswers;
 use super::heartbeat_link::HeartbeatLink;
 use super::member::Ctx;
@@ -93,6 +95,8 @@ pub(crate) struct LearnerHandler {
     pub(super) parks_connections: bool,
     /// The learner checks each digest of a DIFF before it logs the transaction.
     pub(super) compares: bool,
+    /// Each PING renews it. `None` for a server without a keyring.
+    pub(super) secret: Option<SecretReport>,
 
     // What it has said in ACKEPOCH.
     pub agreement: EpochAgreement,
@@ -135,6 +139,13 @@ pub(crate) struct LearnerHandler {
     pub(super) heartbeat_link: Option<HeartbeatLink>,
 }
 
+/// What the learners that have said who they are report about the generated secret.
+pub(super) fn secret_reports<'a>(
+    handlers: impl Iterator<Item = &'a LearnerHandler>,
+) -> impl Iterator<Item = Option<&'a SecretReport>> {
+    handlers.filter(|handler| handler.state != HandlerState::Connected).map(|handler| handler.secret.as_ref())
+}
+
 /// A proposal whose acknowledgement is timed.
 #[derive(Clone, Copy, Debug)]
 struct WatchedProposal {
@@ -164,6 +175,7 @@ impl LearnerHandler {
             takes_leases: false,
             parks_connections: false,
             compares: false,
+            secret: None,
             leaders_tree: None,
             own_tree: None,
             fits_until: None,
@@ -219,7 +231,8 @@ impl LearnerHandler {
 
     /// Sends a PING, which renews the leases of the learner if `lease_start` allows that.
     pub(super) fn ping(&mut self, ctx: &mut Ctx<'_>, ping: QuorumPacket) {
-        // The PING also says whether all voters have the ClickHouse Keeper extensions.
+        // The PING also has the keyring, and says whether all voters have the ClickHouse Keeper extensions.
+        let ping = ctx.member.telling_secret(ping, self.secret.as_ref());
         let ping = self.answers.sending(ctx.member.telling_extensions(ping), self.lease_start(ctx));
         self.send(ping, ctx.out);
     }

@@ -159,9 +159,13 @@ impl ObserverMaster {
             (HandlerState::Connected, PacketType::ObserverInfo) => {
                 handler.introduced(packet, ctx.member.members().committed.version)?;
                 handler.state = HandlerState::Informed;
+                handler.secret = ctx.heard_of_secret(packet);
+                // This observer may end the use of the generated secret. The next PING to the leader reviews all observers.
+                ctx.review_secret([handler.secret.as_ref()]);
 
                 let version = bytes::Bytes::copy_from_slice(&LEARNER_PROTOCOL_VERSION.to_be_bytes());
                 let info = with_data(PacketType::LeaderInfo, Zxid::new(self.epoch, 0), version);
+                let info = ctx.member.telling_secret(info, handler.secret.as_ref());
                 // The observer learns here whether the leader has the extensions of ClickHouse Keeper.
                 handler.send(ctx.member.telling_extensions(info), ctx.out);
             }
@@ -189,6 +193,7 @@ impl ObserverMaster {
             }
             (HandlerState::Serving, PacketType::Ping) => {
                 let touched = decode_ping(packet.data.as_ref()).map_err(|error| format!("PING: {error}"))?;
+                handler.secret = ctx.heard_of_secret(packet);
                 handler.answers.heard(packet, ctx.member.clock.real_now());
                 // The observer's lease is old, and a PING now gives it a newer one, so it should not wait for the next heartbeat.
                 if handler.awaits_lease(ctx) {

@@ -566,7 +566,8 @@ impl Primary {
         match command {
             ClientCommand::CreateSession { timeout_ms } => {
                 // The closure names further ids to avoid. There are none, because this tracker has all sessions of the tree.
-                let session = self.sessions.create(timeout_ms, ctx.now, |_| false);
+                let session =
+                    self.sessions.create(timeout_ms, ctx.now, ctx.member.shared.session_tag(), |_| false);
                 let pending = PendingSession { conn, timeout_ms, since: ctx.now.mono };
                 ctx.member.clients.creating(session, pending);
                 self.open_session(ctx, session, timeout_ms)

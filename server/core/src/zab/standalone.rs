@@ -26,12 +26,18 @@ impl Standalone {
         // A commit needs the fsync (`durable`). New zxids follow all that was handed to the disk (`appended`).
         let last = ctx.member.journal.appended();
         let primary = Primary::new(ctx, last);
+        ctx.lead_secret([]);
         let takes_clients = true;
         ctx.start_serving(last.epoch(), takes_clients);
         Self { primary }
     }
 
     pub(crate) fn client(&mut self, ctx: &mut Ctx<'_>, conn: ConnId, command: ClientCommand) -> RoleResult {
+        // There is no heartbeat, and a busy server gets no tick.
+        if matches!(command, ClientCommand::CreateSession { .. } | ClientCommand::Reattach { .. }) {
+            ctx.lead_secret([]);
+        }
+
         // A request or the resumption of a session must follow all earlier writes, so it cannot overtake the job. The long
         // request is then prepared here, at once.
         if command.is_ordered() {

@@ -21,26 +21,30 @@ fn tracker() -> SessionTracker {
 #[test]
 fn ids_carry_the_server_and_the_time_and_count_up() {
     let mut ids = SessionIds::new(ServerId(3), WALL);
-    let first = ids.next(|_| false);
+    let first = ids.next(None, |_| false);
     assert_eq!(first.0 >> 56, 3);
     assert_eq!((first.0 >> 16) & 0xff_ffff_ffff, WALL & 0xff_ffff_ffff);
     assert_eq!(first.0 & 0xffff, 0);
-    assert_eq!(ids.next(|_| false).0, first.0 + 1);
-    assert_eq!(ids.next(|id| id.0 == first.0 + 2).0, first.0 + 3, "a session that is open keeps its id");
+    assert_eq!(ids.next(None, |_| false).0, first.0 + 1);
+    assert_eq!(
+        ids.next(None, |id| id.0 == first.0 + 2).0,
+        first.0 + 3,
+        "a session that is open keeps its id"
+    );
 }
 
 #[test]
 fn no_session_is_called_zero_or_like_a_container() {
     let mut ids = SessionIds::new(ServerId(0), 0);
-    assert_eq!(ids.next(|_| false), SessionId(1));
+    assert_eq!(ids.next(None, |_| false), SessionId(1));
     let mut ids = SessionIds::new(ServerId(128), 0);
-    assert_eq!(ids.next(|_| false), SessionId(i64::MIN + 1));
+    assert_eq!(ids.next(None, |_| false), SessionId(i64::MIN + 1));
 }
 
 #[test]
 fn a_session_expires_at_the_end_of_the_tick_after_its_timeout() {
     let mut tracker = tracker();
-    let session = tracker.create(5000, at(100), |_| false);
+    let session = tracker.create(5000, at(100), None, |_| false);
     assert_eq!(tracker.next_deadline(), Some(at(6000).mono));
     assert_eq!(tracker.expired(at(5999)), []);
     assert_eq!(tracker.expired(at(6000)), [session]);
@@ -51,7 +55,7 @@ fn a_session_expires_at_the_end_of_the_tick_after_its_timeout() {
 #[test]
 fn a_touched_session_lives_on() {
     let mut tracker = tracker();
-    let session = tracker.create(4000, at(0), |_| false);
+    let session = tracker.create(4000, at(0), None, |_| false);
     for ms in (0..100_000).step_by(3000) {
         assert_eq!(tracker.expired(at(ms)), []);
         assert!(tracker.touch(session, 4000, at(ms)));
@@ -96,7 +100,7 @@ fn expiry_comes_in_bounded_bursts() {
 #[test]
 fn a_closing_session_neither_expires_nor_writes() {
     let mut tracker = tracker();
-    let session = tracker.create(4000, at(0), |_| false);
+    let session = tracker.create(4000, at(0), None, |_| false);
     assert_eq!(tracker.expiries(), [(at(6000).mono, vec![session])].into());
     tracker.set_closing(session);
     assert_eq!(tracker.check(session, ServerId(3)), Err(ErrorCode::SessionExpired));
@@ -108,7 +112,7 @@ fn a_closing_session_neither_expires_nor_writes() {
 #[test]
 fn the_owner_is_the_member_that_asks_first_until_the_client_moves() {
     let mut tracker = tracker();
-    let session = tracker.create(4000, at(0), |_| false);
+    let session = tracker.create(4000, at(0), None, |_| false);
     assert_eq!(tracker.check(session, ServerId(1)), Ok(()));
     assert_eq!(tracker.check(session, ServerId(2)), Err(ErrorCode::SessionMoved));
     assert_eq!(tracker.set_owner(session, ServerId(2)), Ok(()));
@@ -120,7 +124,7 @@ fn the_owner_is_the_member_that_asks_first_until_the_client_moves() {
 #[test]
 fn a_learner_hands_over_what_it_heard_since_the_last_ping() {
     let mut learner = LearnerSessions::new(ServerId(2), WALL);
-    assert_eq!(learner.next_id(|_| false).0 >> 56, 2);
+    assert_eq!(learner.next_id(None, |_| false).0 >> 56, 2);
     learner.touch(SessionId(5), 4000);
     learner.touch(SessionId(4), 6000);
     learner.touch(SessionId(5), 4000);

@@ -39,6 +39,8 @@ impl World {
         node.may_resync = false;
         let storage = Storage::open(&node.disk, &options);
         let shared = Shared::new();
+        self.load_secret(id, &shared);
+        let node = self.node_mut(id);
         let mut effects = Vec::new();
         let peer = Peer::new(
             peer_config(&options, id, node.boot, &node.disk),

@@ -124,6 +124,7 @@ impl World {
         let members = self.nodes.len() as u64;
         let node = node.unwrap_or_else(|| self.client_prng.between(1, members) as i64);
         self.clients[id].known = self.oracles.model.had(self.clients[id].session);
+        self.note_dialling(id, node);
         let bytes = self.clients[id].connect(node);
         self.start_proxy(id);
         self.client_sends(id, bytes);
@@ -250,7 +251,7 @@ impl World {
         if self.options.keeper {
             self.client_requests(id, Request::GetData { path: FEATURE_FLAGS.into(), watch: false });
         }
-        Ok(())
+        self.check_stranger(id, session, !resumed)
     }
 
     /// After a reconnection the client library tells the new server what it watches.

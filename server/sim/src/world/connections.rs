@@ -120,6 +120,9 @@ impl World {
         if let Some(reason) = reason.as_ref().filter(|_| had_session) {
             self.oracles.check(self.oracles.busy.closed(id, reason));
         }
+        if let Some(reason) = &reason {
+            self.oracles.check(self.check_owner(id, reason));
+        }
         if let Some(CloseReason::Internal(text)) = reason {
             let text = format!("{id} closed a connection of client {client}: {text}");
             self.oracles.check(Err(Violation::new("AnswersInOrder", text)));

@@ -74,6 +74,7 @@ impl World {
         if matches!(input, Input::Action { action: AdminAction::Unfence, .. }) {
             self.oracles.fences.lifted(id);
         }
+        self.finish_keyring_write(id);
         let text = if self.trace.keeps_lines() { describe(&input) } else { String::new() };
         let node = self.node_mut(id);
         let local = node.clock.at(now);

@@ -14,6 +14,7 @@ mod effects;
 mod faults;
 mod operator;
 mod proxies;
+mod session_secret;
 mod space;
 mod storage;
 
@@ -32,6 +33,7 @@ use crate::node::Node;
 use crate::options::Options;
 use crate::oracle::{Oracles, Violation};
 use crate::prng::Prng;
+use crate::secrets::Secrets;
 use crate::storage::{DATA_DIR, INITIALIZE};
 use crate::trace::Trace;
 use crate::workload::Workload;
@@ -71,6 +73,7 @@ pub struct World {
     pub(crate) action_prng: Prng,
     pub(crate) damage_prng: Prng,
     dns: crate::net::Dns,
+    secrets: Secrets,
     last_action: u64,
     /// Admin actions that were answered, refusals included.
     pub(crate) answered_actions: u64,
@@ -194,6 +197,7 @@ impl World {
             action_prng: Prng::new(seed, "acts"),
             damage_prng: Prng::new(seed, "damage"),
             dns: crate::net::Dns::Up,
+            secrets: Secrets::default(),
             last_action: 0,
             answered_actions: 0,
             options,

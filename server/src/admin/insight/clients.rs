@@ -67,6 +67,7 @@ pub(super) async fn state(admin: &Admin) -> PublicState {
             && !status_sample.stale,
         takes_clients: admin.shared.is_serving(),
         obstacle: obstacle(admin, peer_status),
+        secret_session_passwords: Some(admin.has_secret_session_passwords()),
         members: admin
             .members
             .committed()

@@ -23,7 +23,7 @@ use crate::effect::PersistOp;
 use crate::input::LinkId;
 use crate::mutants::mutant;
 use crate::zab::additions::LOGS_RESUMPTIONS;
-use crate::zab::learner_handler::{EpochAgreement, HandlerState, LearnerHandler};
+use crate::zab::learner_handler::{EpochAgreement, HandlerState, LearnerHandler, secret_reports};
 use crate::zab::member::{Ctx, RoleEnd, RoleResult};
 use crate::zab::packets::with_data;
 
@@ -62,6 +62,9 @@ impl Leader {
 
     /// The caller must wait until the accepted epoch is durable (step 2).
     pub(super) fn send_leader_info(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
+        // This learner may end the use of the generated secret.
+        ctx.review_secret(secret_reports(self.handlers.values()));
+
         let zxid = self.new_leader_zxid();
         let Some(handler) = self.handlers.get_mut(&link) else { return };
         handler.state = HandlerState::Informed;
@@ -71,6 +74,7 @@ impl Leader {
         ctx.member.publish_extensions();
         let version = Bytes::copy_from_slice(&LEARNER_PROTOCOL_VERSION.to_be_bytes());
         let info = ctx.member.telling_extensions(with_data(PacketType::LeaderInfo, zxid, version));
+        let info = ctx.member.telling_secret(info, handler.secret.as_ref());
         // With `holdConnections`, this leader logs each session that connects again. Only then may a learner keep its clients'
         // connections open while the leader changes.
         let info = LOGS_RESUMPTIONS.add_if(info, ctx.member.config.hold_connections);

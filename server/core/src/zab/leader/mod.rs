@@ -50,7 +50,7 @@ use self::comparison::LeaderComparison;
 use self::reconfig_state::ReconfigState;
 use self::rounds::{Barrier, DeferredAnswer, PingRounds};
 use super::io_stream::IoKind;
-use super::learner_handler::{HandlerState, LearnerHandler};
+use super::learner_handler::{HandlerState, LearnerHandler, secret_reports};
 use super::member::{Ctx, RoleEnd, RoleResult};
 use super::primary::Primary;
 use crate::effect::{Effect, Observation};
@@ -149,6 +149,7 @@ impl Leader {
     pub(crate) fn start(ctx: &mut Ctx<'_>, vote: Vote) -> Result<Self, RoleEnd> {
         // The member remembers the zxid of the last expiry of a session, which a truncation may have removed from its log.
         ctx.member.forget_cut_expiry();
+        ctx.member.forget_old_leader();
 
         let mut leader = Self {
             phase: LeaderPhase::Discovery,
@@ -269,6 +270,7 @@ impl Leader {
         self.require_contact(ctx)?;
         // A learner with another tree waits for UPTODATE until it is shown that its tree is the wrong one.
         self.admit_outvoted_learners(ctx);
+        ctx.lead_secret(secret_reports(self.handlers.values()));
 
         self.ping(ctx);
         let round = self.rounds.last_sent();

@@ -101,6 +101,7 @@ impl Leader {
             // also has the learner's clock for its leases, which use `real_now()` because that goes on while this process is
             // paused.
             ctx.member.heard_of_memory(handler.sid, packet);
+            handler.secret = ctx.heard_of_secret(packet);
             handler.fits_until = FITS_UNTIL.read(packet);
             handler.answers.heard(packet, ctx.member.clock.real_now());
         }
@@ -151,6 +152,7 @@ impl Leader {
             handler.long_diff = if LONG_DIFF.is_set(packet) { LongDiff::Possible } else { LongDiff::Refused };
             handler.takes_leases = TAKES_LEASES.is_set(packet);
             handler.parks_connections = PARKS.is_set(packet);
+            handler.secret = ctx.heard_of_secret(packet);
             handler.accepted_epoch = accepted;
             handler.state = HandlerState::Introduced;
         }

@@ -18,6 +18,7 @@ use crate::shared::Extensions;
 use crate::time::Instant;
 use crate::zab::additions::{FITS_UNTIL, ROUND, WANTS_TO_LEAD, read_match_zxids};
 use crate::zab::heartbeat::Heartbeat;
+use crate::zab::learner_handler::secret_reports;
 use crate::zab::member::{Ctx, RoleEnd, RoleResult};
 use crate::zab::packets::with_data;
 
@@ -35,6 +36,7 @@ impl Learner {
         // Keeper extensions, which commit each voter has logged, and the fingerprint of the leader's tree.
         ctx.member.memory.heard_offer(ping);
         ctx.member.follow_extensions(ping);
+        ctx.follow_secret(ping);
         ctx.member.record_match_zxids(read_match_zxids(ping));
         self.comparison.pinged(ctx, ping);
 
@@ -124,6 +126,7 @@ impl Learner {
         ctx.member.count_memory();
         ping = ctx.member.memory.reporting(ping);
         ping = FITS_UNTIL.add_some(ping, self.comparison.fits_until(ctx));
+        ping = ctx.reporting_secret(ping, secret_reports(self.observer_handlers()));
         if let Some(heartbeat) = self.contact.heartbeat {
             ping = heartbeat.answer(ping, ctx.member.clock.real_now(), self.sheds_clients);
         }

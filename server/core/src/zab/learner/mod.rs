@@ -362,6 +362,7 @@ impl Learner {
         // The learner says how large a tree it can hold, and whether it has the ClickHouse Keeper extensions.
         packet = ctx.member.memory.reporting(packet);
         packet = ctx.member.offering_extensions(packet);
+        packet = ctx.offering_secret(packet);
         packet = TAKES_LEASES.add_if(packet, true);
         // It takes a DIFF that is larger than its memory.
         packet = LONG_DIFF.add_if(packet, true);
@@ -419,6 +420,7 @@ impl Learner {
         }
         self.leader_logs_resumptions = LOGS_RESUMPTIONS.is_set(packet);
         ctx.member.follow_extensions(packet);
+        ctx.begin_following_secret(packet);
 
         let accepted = ctx.member.epochs().accepted;
         // An epoch that is implausibly far ahead is refused before it reaches the disk, because no member takes an accepted one

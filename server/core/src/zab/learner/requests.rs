@@ -50,7 +50,7 @@ impl Learner {
     fn create_session(&mut self, ctx: &mut Ctx<'_>, conn: ConnId, timeout_ms: i32) {
         let session = {
             let tree = ctx.member.shared.tree.read();
-            self.sessions.next_id(|id| tree.session_timeout(id).is_some())
+            self.sessions.next_id(ctx.member.shared.session_tag(), |id| tree.session_timeout(id).is_some())
         };
         ctx.member.clients.creating(session, PendingSession { conn, timeout_ms, since: ctx.now.mono });
         self.open_session(ctx, session, timeout_ms);

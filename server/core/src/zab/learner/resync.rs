@@ -29,7 +29,7 @@ impl Learner {
 
         let session = {
             let tree = ctx.member.shared.tree.read();
-            self.sessions.next_id(|id| tree.session_timeout(id).is_some())
+            self.sessions.next_id(ctx.member.shared.session_tag(), |id| tree.session_timeout(id).is_some())
         };
         let timeout_ms = i32::try_from(ctx.member.ticks_ms(PROBE_TICKS)).unwrap_or(i32::MAX);
         self.request(ctx, session, OpCode::CreateSession, Bytes::copy_from_slice(&timeout_ms.to_be_bytes()));

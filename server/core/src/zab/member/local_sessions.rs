@@ -36,10 +36,11 @@ impl Ctx<'_> {
         // `touch` renews a local session, and returns false for any other.
         match command {
             ClientCommand::CreateSession { timeout_ms } => {
+                let tag = self.member.shared.session_tag();
                 let session = {
                     let tree = self.member.shared.tree.read();
                     // The closure keeps the tracker from reusing the id of a session of the ensemble.
-                    local.tracker.create(timeout_ms, self.now, |id| tree.session_timeout(id).is_some())
+                    local.tracker.create(timeout_ms, self.now, tag, |id| tree.session_timeout(id).is_some())
                 };
                 self.member.clients.attach(
                     session,

@@ -19,6 +19,7 @@ mod load_state;
 mod local_sessions;
 mod long_txn;
 mod parking;
+mod session_secret;
 mod space;
 mod suspected_divergence;
 mod tentative;
@@ -150,6 +151,8 @@ pub(crate) struct MemberState {
     load: LoadState,
     last_link: u64,
     extended: ExtensionSupport,
+    /// This member learns from a Java server or a server of 0.4.0, which knows only Java's passwords.
+    leader_lacks_keyring: bool,
 }
 
 /// One call into a role: the shared state, the time, and where effects go.
@@ -209,6 +212,7 @@ impl MemberState {
             load: LoadState::default(),
             last_link: 0,
             extended: ExtensionSupport::default(),
+            leader_lacks_keyring: false,
             shared,
             config,
         }

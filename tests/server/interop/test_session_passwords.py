@@ -1,0 +1,208 @@
+"""No client can take over another's session, without a setting. No upgrade, rollback or lost file ends a session."""
+
+import contextlib
+import json
+import shutil
+import stat
+import struct
+import subprocess
+
+import pytest
+from zkharness import servers, wire
+from zkharness.places import RELEASES
+from zkharness.ports import free_port
+from zkharness.servers import JAVA, Member, wait_until
+from zkharness.variants import slow
+
+OURS = servers.implementation()
+FILE = "session-secret"
+TIMEOUT_MS = 120_000
+PATIENT = {"maxSessionTimeout": TIMEOUT_MS}
+
+
+def javas_password(session):
+    state, password = (session ^ 0xB3415C00 ^ 0x5DEECE66D) & (1 << 48) - 1, b""
+    for _ in range(4):
+        state = (state * 0x5DEECE66D + 0xB) & (1 << 48) - 1
+        password += struct.pack("<I", state >> 16)
+    return password
+
+
+class Owner:
+    """A session with an ephemeral znode. As a client library does, it keeps the password of its last connection."""
+
+    def __init__(self, member):
+        with contextlib.closing(wire.Connection(member.port, TIMEOUT_MS)) as connection:
+            self.session, self.password = connection.session, connection.password
+            self.path = f"/lock-{self.session:x}"
+            assert connection.call("create", wire.create(self.path, b"", wire.EPHEMERAL)).error == 0
+
+    @property
+    def is_guessable(self):
+        return self.password == javas_password(self.session)
+
+    def resume(self, member):
+        def connect():
+            with contextlib.suppress(wire.Closed, OSError):
+                return wire.Connection(member.port, TIMEOUT_MS, self.session, self.password)
+
+        with contextlib.closing(wait_until(connect, 30, f"{member} answers")) as connection:
+            assert connection.session == self.session, f"{member} says that the session has expired"
+            self.password = connection.password
+            assert connection.call("exists", wire.path_watch(self.path)).error == 0
+
+    def is_taken_over(self, member):
+        with contextlib.suppress(wire.Closed), contextlib.closing(wire.Connection(member.port, TIMEOUT_MS, self.session, javas_password(self.session))) as stranger:
+            return stranger.session == self.session
+        return False
+
+
+def is_secret(member):
+    status = subprocess.run([servers.server_binary(), "status", member.config, "--output", "json"], capture_output=True, check=False)
+    return json.loads(status.stdout)["secret_session_passwords"]
+
+
+def wait_secret(members, expected=True):
+    wait_until(lambda: all(is_secret(member) is expected for member in members), 30, f"secret_session_passwords is {expected}", pause_s=0.1)
+
+
+def assert_protected(owner, members):
+    for member in members:
+        assert not owner.is_taken_over(member), str(member)
+        owner.resume(member)
+    assert not owner.is_guessable
+
+
+def roll(ensemble, owners, impl=OURS, setting=None):
+    """Restarts each member. Its clients go to the next one meanwhile, and then come back."""
+    for member, other in zip(ensemble.members, [*ensemble.members[1:], ensemble[1]], strict=True):
+        member.stop()
+        member.impl = impl
+        lines = [line for line in member.config.read_text().splitlines() if "autoSessionSecret" not in line]
+        member.config.write_text("\n".join([*lines, setting or "", ""]))
+        for owner in owners:
+            owner.resume(other)
+        member.start()
+        ensemble.wait_ready()
+        for owner in owners:
+            owner.resume(member)
+
+
+def test_a_standalone_server_protects_its_first_session_through_a_kill_and_can_go_back(tmp_path):
+    member = Member(tmp_path, OURS, settings=PATIENT).start()
+    owner = Owner(member)
+    assert_protected(owner, [member])
+    assert stat.S_IMODE((member.data / FILE).stat().st_mode) == 0o600
+
+    wait_until(lambda: "generated secret" in member.log.read_text(), 30, "the use is stored")
+    member.kill()
+    assert_protected(owner, [member.start()])
+
+    member.stop()
+    member.write_config(PATIENT | {"autoSessionSecret": "false"}, ())
+    owner.resume(member.start())
+    member.stop()
+    member.impl = RELEASES[-1]
+    owner.resume(member.start())
+
+
+def test_members_that_lose_the_secret_get_it_back_and_an_absent_one_does_not_end_its_use(make_ensemble):
+    ensemble = make_ensemble([OURS] * 3, PATIENT).start()
+    wait_secret(ensemble.members)
+    owner = Owner(ensemble[1])
+    assert_protected(owner, ensemble.members)
+
+    key = (ensemble[1].data / FILE).read_text().split()[1]
+    for file in [*ensemble[1].data.glob("version-2/*"), ensemble[1].log]:
+        assert key.encode() not in file.read_bytes() and bytes.fromhex(key) not in file.read_bytes(), file
+
+    ensemble.stop()
+    (ensemble[3].data / FILE).write_text("corrupt")
+    for member in ensemble.members[1:]:
+        member.launch()
+    ensemble.wait_ready()
+    assert_protected(owner, ensemble.members[1:])
+    assert_protected(Owner(ensemble[3]), ensemble.members[1:])
+
+    shutil.rmtree(ensemble[1].data / "version-2")
+    (ensemble[1].data / FILE).unlink()
+    assert_protected(owner, [ensemble[1].start()])
+    wait_until(lambda: all((member.data / FILE).exists() and key in (member.data / FILE).read_text() for member in ensemble.members), 30, "all have stored it")
+
+
+def test_a_member_that_cannot_store_the_secret_serves_and_delays_its_use(make_ensemble):
+    ensemble = make_ensemble([OURS] * 3, PATIENT)
+    obstacle = ensemble[2].data / f"{FILE}.new"
+    obstacle.mkdir()
+    ensemble.start()
+    wait_until(lambda: "cannot store the secret" in ensemble[2].log.read_text(), 30, "the warning")
+    early = Owner(ensemble[2])
+    assert early.is_guessable
+
+    obstacle.rmdir()
+    wait_secret(ensemble.members)
+    assert_protected(Owner(ensemble[2]), ensemble.members)
+    early.resume(ensemble[1])
+
+
+@pytest.mark.parametrize("old", (RELEASES[-1], slow(JAVA)))
+def test_an_upgrade_its_rollback_and_a_second_upgrade_end_no_session(make_ensemble, old):
+    ensemble = make_ensemble([old] * 3, PATIENT).start()
+    owners = [Owner(ensemble[1])]
+    roll(ensemble, owners)
+    wait_secret(ensemble.members)
+    owners.append(Owner(ensemble[2]))
+    assert_protected(owners[-1], ensemble.members)
+
+    roll(ensemble, owners, setting="autoSessionSecret=false")
+    wait_secret(ensemble.members, expected=False)
+    roll(ensemble, owners, old)
+
+    roll(ensemble, owners)
+    wait_secret(ensemble.members)
+    assert_protected(Owner(ensemble[3]), ensemble.members)
+    for owner in owners:
+        owner.resume(ensemble[1])
+
+
+@pytest.mark.parametrize("old", (RELEASES[-1], slow(JAVA)))
+def test_an_old_member_that_joins_later_brings_back_javas_passwords_even_while_it_is_down(make_ensemble, old):
+    ensemble = make_ensemble([OURS] * 3, PATIENT).start()
+    wait_secret(ensemble.members)
+    owner = Owner(ensemble[1])
+
+    ensemble[3].stop()
+    ensemble[3].impl = old
+    ensemble[3].start()
+    wait_secret(ensemble.members[:2], expected=False)
+    owner.resume(ensemble[1])
+    owner.resume(ensemble[3])
+
+    ensemble.stop()
+    for member in ensemble.members[:2]:
+        member.launch()
+    later = Owner(ensemble.wait_ready()[1])
+    later.resume(ensemble[3].start())
+
+
+def test_an_observer_behind_an_observer_master_counts_and_gets_the_secret(tmp_path):
+    lines = [f"server.{sid}=127.0.0.1:{free_port()}:{free_port()}{':observer' if sid == 3 else ''}" for sid in (1, 2, 3)]
+    settings = PATIENT | {"observerMasterPort": free_port()}
+    members = [Member(tmp_path / str(sid), impl, sid, settings, lines) for sid, impl in enumerate((OURS, OURS, RELEASES[-1]), 1)]
+    for member in members:
+        member.launch()
+    observer = members[2].wait_ready()
+    early = Owner(members[0].wait_ready())
+    early.resume(observer)
+    assert not (members[0].data / FILE).exists()
+
+    observer.stop()
+    observer.impl = OURS
+    observer.start()
+    wait_secret(members)
+    assert_protected(Owner(observer), members)
+
+    observer.stop()
+    observer.impl = RELEASES[-1]
+    observer.start()
+    wait_secret(members[:2], expected=False)
