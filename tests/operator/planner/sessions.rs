@@ -62,3 +62,19 @@ fn a_restored_ensemble_begins_with_the_secret() {
     fake.run(60);
     assert!(fake.done() && fake.restarted().is_empty(), "{}", fake.picture());
 }
+
+#[test]
+fn the_status_calls_passwords_guessable_only_while_a_member_gives_out_javas() {
+    let is_listed =
+        |fake: &mut Fake| fake.pass().status.open.iter().any(|open| open.contains("session passwords"));
+    let mut fake = Fake::settled(ensemble(3, 0));
+    assert!(is_listed(&mut fake), "servers of 0.4.0 do not have the field");
+
+    for member in fake.members.values_mut() {
+        member.lie = Some(|server_status| server_status.secret_session_passwords = Some(true));
+    }
+    assert!(!is_listed(&mut fake));
+
+    fake.member(2).lie = Some(|server_status| server_status.secret_session_passwords = Some(false));
+    assert!(is_listed(&mut fake));
+}
