@@ -81,7 +81,7 @@ def test_a_new_operator_changes_one_ensemble_at_a_time_and_none_that_names_its_v
     assert_nothing_lost(pinned.address(), [writer.history for writer in others])
 
 
-@pytest.mark.timeout(600)
+@pytest.mark.timeout(900)
 def test_helm_goes_back_to_the_previous_operator_and_its_server(commit, crd, namespace):
     installed = Release(namespace)
     installed.put(tools.released(commit) / "charts/zk-operator", f"--set=watchNamespaces={{{namespace.name}}}", f"--set={tags(commit, commit)}")
@@ -96,8 +96,18 @@ def test_helm_goes_back_to_the_previous_operator_and_its_server(commit, crd, nam
             installed.put(CHART, "--reuse-values", f"--set={tags(commit, '')}")
             wait_until(lambda: images().isdisjoint(old), 200, "all members run the new server", pause_s=0.5)
             zoo.wait_rolled_out()
+            # A session of this time has a secret password.
+            wait_until(lambda: "guessable session passwords" not in zoo.status()["open"], 60, "the members use their secret", pause_s=0.5)
+            with writing(zoo.address(), 1, "later") as later:
+                pods = {pod["metadata"]["uid"] for pod in zoo.pods().values()}
+                namespace.type(block("tasks/upgrade.md", '"autoSessionSecret":"false"'))
+                wait_until(lambda: pods.isdisjoint(pod["metadata"]["uid"] for pod in zoo.pods().values()), 200, "all members have restarted", pause_s=0.5)
+                zoo.wait_rolled_out()
+                namespace.type(block("tasks/upgrade.md", '"autoSessionSecret":null').replace("0.4.0", commit))
+                wait_until(lambda: images() == old, 200, "all members run the old server", pause_s=0.5)
+                zoo.wait_rolled_out()
+            writers = [*writers, *later]
             installed.type(block("tasks/upgrade.md", "helm rollback"))
-            wait_until(lambda: images() == old, 200, "all members run the old server", pause_s=0.5)
             zoo.wait_rolled_out()
         assert_nothing_lost(zoo.address(), [writer.history for writer in writers])
     finally:
