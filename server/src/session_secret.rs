@@ -55,7 +55,7 @@ pub(crate) fn load(config: &Config) -> io::Result<GeneratedSecret> {
         Keyring::default()
     });
 
-    // A standalone server has nobody to ask. With a key from the start, even its first session gets a secret password. If this
+    // A standalone server has no member to ask. With a key from the start, even its first session gets a secret password. If this
     // write fails, the core asks for it again.
     let first = Keyring::with_key(new_key);
     if config.ensemble.is_none() && is_wanted && !stored.has_key() && write(data_dir, &first).is_ok() {

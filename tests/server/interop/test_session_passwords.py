@@ -130,11 +130,27 @@ def test_members_that_lose_the_secret_get_it_back_and_an_absent_one_does_not_end
     wait_until(lambda: all((member.data / FILE).exists() and key in (member.data / FILE).read_text() for member in ensemble.members), 30, "all have stored it")
 
 
+@pytest.mark.parametrize("third", (OURS, RELEASES[-1], slow(JAVA)))
+def test_clients_that_wait_for_a_new_ensemble_get_secret_passwords_unless_an_old_member_votes(make_ensemble, third):
+    """Fault: the sessions of the first second kept Java's password for their whole life."""
+    ensemble = make_ensemble([OURS, OURS, third], PATIENT)
+    for member in ensemble.members:
+        member.launch()
+
+    def first_session():
+        with contextlib.suppress(wire.Closed, OSError):
+            return Owner(ensemble[1])
+
+    owner = wait_until(first_session, 60, "the first session", pause_s=0.001)
+    assert owner.is_guessable == (third != OURS)
+    owner.resume(ensemble.wait_ready()[3])
+
+
 def test_a_member_that_cannot_store_the_secret_serves_and_delays_its_use(make_ensemble):
-    ensemble = make_ensemble([OURS] * 3, PATIENT)
+    ensemble = make_ensemble([OURS] * 3, PATIENT | {"autoSessionSecret": "false"}).start()
     obstacle = ensemble[2].data / f"{FILE}.new"
     obstacle.mkdir()
-    ensemble.start()
+    roll(ensemble, [])
     wait_until(lambda: "cannot store the secret" in ensemble[2].log.read_text(), 30, "the warning")
     early = Owner(ensemble[2])
     assert early.is_guessable

@@ -36,6 +36,10 @@ impl Peer {
             return;
         }
 
+        if notification.state == PeerState::Looking && !VoteFlag::WantsSecret.is_in(notification) {
+            self.member.forgo_first_secret();
+        }
+
         let report = HistoryReport::read(notification);
         if let Some(report) = report
             && self.member.members().committed.line(from).is_some()
@@ -300,6 +304,8 @@ impl Peer {
             version: 2,
             config: Some(self.members_for_vote(vote.leader)),
         };
+        let notification = VoteFlag::WantsSecret.add_if(self.member.wants_first_secret(), notification);
+
         // A sender with an empty history may have lost its disk, so the flag warns that its vote does not show what
         // was committed. A vote for an empty history shows that by itself.
         VoteFlag::Empty.add_if(self.member.has_empty_history() && vote.zxid > Zxid::ZERO, notification)

@@ -1,4 +1,4 @@
-//! Warnings that a member adds to its vote, so that others do not rely on it for more than the election.
+//! Flags that a member adds to its vote. Most warn others not to rely on it for more than the election.
 //!
 //! A flag is a comment before the configuration in the notification. Java members skip comments.
 
@@ -16,6 +16,8 @@ pub(crate) enum VoteFlag {
     Empty,
     /// The sender has logged a proposal that takes its vote away. If that is committed, the sender cannot lead.
     Leaving,
+    /// The sender is new, and would use a generated secret for the passwords of sessions from the start.
+    WantsSecret,
 }
 
 impl VoteFlag {
@@ -24,6 +26,7 @@ impl VoteFlag {
             Self::Unreliable => b"#unreliable\n",
             Self::Empty => b"#empty\n",
             Self::Leaving => b"#leaving\n",
+            Self::WantsSecret => b"#wants-secret\n",
         }
     }
 

@@ -84,6 +84,11 @@ impl Keyring {
         Self { phase: 0, keys: BTreeSet::from([key]) }
     }
 
+    /// The keyring of a new ensemble, which has no session yet.
+    pub(crate) fn in_use_with(key: SecretKey) -> Self {
+        Self { phase: 1, ..Self::with_key(key) }
+    }
+
     pub const fn phase(&self) -> u64 {
         self.phase
     }

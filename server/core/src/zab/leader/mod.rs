@@ -150,6 +150,7 @@ impl Leader {
         // The member remembers the zxid of the last expiry of a session, which a truncation may have removed from its log.
         ctx.member.forget_cut_expiry();
         ctx.member.forget_old_leader();
+        ctx.lead_first_secret();
 
         let mut leader = Self {
             phase: LeaderPhase::Discovery,

@@ -5,9 +5,12 @@
 //!
 //! The use begins when each member of the configuration, and each other learner, is connected and has stored the keyring. It
 //! outlasts a member that is down. It ends when a server takes part that has no keyring, or whose settings choose other passwords.
+//!
+//! Clients often wait for a new ensemble, and their sessions may last for years. So its first leader begins the use at once, if each
+//! member that has voted wants that. No member can have an earlier key, and the leader's reaches each learner before that serves.
 
-use zk_jute::ServerId;
 use zk_jute::quorum::QuorumPacket;
+use zk_jute::{Epoch, ServerId, Zxid};
 
 use super::{Ctx, MemberState};
 use crate::config::Membership;
@@ -28,6 +31,18 @@ impl MemberState {
     /// Forgets that the last leader had no keyring. A role calls it when it begins.
     pub(crate) const fn forget_old_leader(&mut self) {
         self.leader_lacks_keyring = false;
+    }
+
+    /// Whether this member has never had a leader or a key, and agrees to the use of a secret.
+    pub(crate) fn wants_first_secret(&self) -> bool {
+        let secret = self.shared.session_secret.read();
+        let is_new = self.epochs.current == Epoch::ZERO && self.journal.appended() == Zxid::ZERO;
+        is_new && secret.is_wanted && secret.new_key.is_some() && !secret.keyring.has_key()
+    }
+
+    /// Call it for each vote of a member that does not say [`Self::wants_first_secret`].
+    pub(crate) const fn forgo_first_secret(&mut self) {
+        self.forgoes_first_secret = true;
     }
 
     /// `None` if the adapter has given this member no generated secret.
@@ -96,6 +111,17 @@ impl Ctx<'_> {
             return Vec::new();
         }
         reports.iter().flat_map(|report| report.ready.iter().copied()).chain([self.member.my_id()]).collect()
+    }
+
+    /// Begins the use in a new ensemble. A leader calls it before it hears of any learner.
+    pub(crate) fn lead_first_secret(&mut self) {
+        let new_key = self.member.shared.session_secret.read().new_key;
+        if let Some(key) = new_key
+            && self.member.wants_first_secret()
+            && !self.member.forgoes_first_secret
+        {
+            self.change_keyring(|keyring| *keyring = Keyring::in_use_with(key));
+        }
     }
 
     /// The periodic step of an established leader or a standalone server.
