@@ -23,7 +23,7 @@ struct Row {
 /// The requirements of `--lacking` that a client with this protection does not meet.
 fn unmet(protection: &Protection, args: &TopArgs) -> Vec<&'static str> {
     let is_accepted = |method: &AuthMethod| match method {
-        AuthMethod::Sasl => true,
+        AuthMethod::Administrator | AuthMethod::Sasl => true,
         AuthMethod::ZkNode => args.also_accept.contains(&AlsoAccept::ZkNode),
         AuthMethod::Certificate => args.also_accept.contains(&AlsoAccept::Certificate),
         AuthMethod::Unverified | AuthMethod::Other => false,

@@ -83,6 +83,7 @@ pub(crate) fn protection(protection: Option<&Protection>) -> [String; 2] {
         AuthMethod::Sasl => "SASL",
         AuthMethod::ZkNode => "ZkNode",
         AuthMethod::Certificate => "Certificate",
+        AuthMethod::Administrator => "administrator",
         AuthMethod::Unverified => "unverified",
         AuthMethod::Other => "other",
     };

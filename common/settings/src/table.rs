@@ -187,6 +187,8 @@ pub(crate) const TABLE: &[(Topic, &[Key])] = &[
         one_of("DigestAuthenticationProvider.digestAlg", DIGESTS).or("SHA1"),
         flag("DigestAuthenticationProvider.enabled").or("true").spec(Plain),
         text("DigestAuthenticationProvider.superDigest").spec(Digest),
+        text("DigestAuthenticationProvider.superPasswordFile")
+            .own("A file with the password of the [administrator](server.md#the-administrator), the `digest` user `super`. A change of the file needs no restart"),
         flag("enableEagerACLCheck").or("false").spec(Plain),
         flag("enforce.auth.enabled").or("false").protects().spec(Plain),
         text("enforce.auth.schemes").protects().spec(Like("digest,ip")),

@@ -16,7 +16,8 @@ zk-cli [-server host:port[,host:port...][/chroot]] [-timeout ms] [-r] [-waitforc
   -waitforconnection   end if there is no connection within the timeout, before any command
   -client-configuration FILE  upstream's properties of a client: zookeeper.client.secure=true for TLS, with zookeeper.ssl.trustStore.*,
                        zookeeper.ssl.keyStore.* and the others of zookeeper.ssl.; java.security.auth.login.config, whose section Client has the credentials,
-                       and java.security.krb5.conf for Kerberos; jute.maxbuffer for answers above 64 MiB
+                       and java.security.krb5.conf for Kerberos; jute.maxbuffer for answers above 64 MiB;
+                       DigestAuthenticationProvider.superPasswordFile to connect as the administrator
   --config FILE        the same
   -Dproperty=value     one of them. CLIENT_JVMFLAGS in the environment may have them too
   -o, --output json    one line of JSON a command, on standard output

@@ -27,7 +27,7 @@ pub(crate) fn read(properties: Properties) -> Result<Security, String> {
     let tls = read.tls.as_ref().map(TlsClient::load).transpose();
     let tls = tls.map_err(|error| format!("zookeeper.{error:#}"))?;
     let login = read.login.map(|login| read_login(&login, read.krb5_config)).transpose()?;
-    Ok(Security { tls, login, max_buffer: read.max_buffer })
+    Ok(Security { tls, login, super_login: read.super_login, max_buffer: read.max_buffer })
 }
 
 fn read_login(config: &ClientLoginConfig, krb5_config: Option<String>) -> Result<LoginSettings, String> {

@@ -286,6 +286,7 @@ fn build(settings: &mut Settings, sources: &Sources, initial_text: String) -> Op
         net,
         protection,
         sasl: read_sasl(settings, distributed),
+        super_password_file: settings.text(super::SUPER_PASSWORD_FILE).map(PathBuf::from),
         admin: read_admin(settings),
         metrics: read_metrics(settings),
         pauses: read_pauses(settings),

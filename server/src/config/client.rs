@@ -4,7 +4,9 @@
 use std::path::PathBuf;
 
 use tokio_rustls::rustls::{SupportedCipherSuite, SupportedProtocolVersion};
+use zk_core::config::SuperPassword;
 
+use super::SUPER_PASSWORD_FILE;
 use super::environment::Sources;
 use super::properties::{self, PropertyOrigin};
 use super::sasl::{ClientLoginConfig, other_krb5_config, read_client_login};
@@ -21,6 +23,8 @@ pub struct ClientSecurity {
     pub tls: Option<ClientTlsConfig>,
     /// Section `Client` of the file that `java.security.auth.login.config` names.
     pub login: Option<ClientLoginConfig>,
+    /// The `digest` credentials of the administrator, from the same file as the server's.
+    pub super_login: Option<String>,
     /// What the user should know about `login`, such as that it names another user than the one that was asked for.
     pub login_warnings: Vec<Diagnostic>,
     /// `java.security.krb5.conf`, if the environment variable `KRB5_CONFIG` does not name the same file.
@@ -55,15 +59,30 @@ pub fn load(file: Option<PathBuf>, defines: Vec<String>) -> Result<ClientSecurit
     let login = read_client_login(&mut settings);
     let login_warnings = settings.warnings.split_off(earlier_warnings);
 
+    let super_login = read_super_login(&mut settings);
     let krb5_config = other_krb5_config(&mut settings);
     let max_buffer = settings
         .number_within("jute.maxbuffer", 0..=i64::from(i32::MAX))
         .and_then(|most| most.try_into().ok())
         .unwrap_or(0);
     if settings.errors.is_empty() {
-        Ok(ClientSecurity { tls, login, login_warnings, krb5_config, max_buffer })
+        Ok(ClientSecurity { tls, login, super_login, login_warnings, krb5_config, max_buffer })
     } else {
         Err(settings.errors)
+    }
+}
+
+fn read_super_login(settings: &mut Settings) -> Option<String> {
+    let file = settings.text(SUPER_PASSWORD_FILE)?;
+    match zk_text::file::read_token(&file) {
+        Ok(password) => Some(SuperPassword::login(&password)),
+        Err(error) => {
+            settings.error(
+                settings.place(SUPER_PASSWORD_FILE),
+                format!("{SUPER_PASSWORD_FILE}: {file}: {error}"),
+            );
+            None
+        }
     }
 }
 

@@ -53,3 +53,6 @@ pub use source::Diagnostic;
 pub use throttle::ThrottleConfig;
 pub use tls_side::Side;
 pub use zk_core::config::{HostPort, Membership, ServerLine, properties, server_line};
+
+/// The key of the file with the administrator's password, for the server and for `zk-cli`.
+const SUPER_PASSWORD_FILE: &str = "DigestAuthenticationProvider.superPasswordFile";

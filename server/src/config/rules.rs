@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use zk_core::config::{DigestAlgorithm, Rules};
+use zk_core::config::{DigestAlgorithm, Rules, SuperPassword};
 use zk_core::pipeline::auth::CHROOT_SCHEME;
 use zk_core::tree::{MAX_EXTENDED_SERVER_ID, MAX_OLD_TTL_SERVER_ID};
 use zk_jute::ServerId;
@@ -40,6 +40,7 @@ pub(super) fn read_rules(settings: &mut Settings, client: &ClientPortConfig, tls
         enforce_chroots,
         digest_algorithm,
         super_digest: settings.text("DigestAuthenticationProvider.superDigest").map(Into::into),
+        super_password: SuperPassword::default(),
         x509,
         x509_super_user: settings.text("X509AuthenticationProvider.superUser").map(Into::into),
         key: has_provider(settings, KEY_PROVIDER),

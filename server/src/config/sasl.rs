@@ -400,6 +400,10 @@ fn read_servers_user(settings: &mut Settings) -> Option<ClientLoginConfig> {
     let Some((name, password)) =
         wanted.as_ref().and_then(|name| users.remove_entry(name)).or_else(|| users.pop_first())
     else {
+        // With Kerberos, the administrator is the only login that a member's files offer.
+        if settings.raw(super::SUPER_PASSWORD_FILE).is_some() {
+            return None;
+        }
         settings.error(
             settings.place(USERS),
             format!("the members have no user with a password: put your own credentials into the JAAS file of -D{LOGIN_CONFIG}"),

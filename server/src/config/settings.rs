@@ -46,6 +46,8 @@ pub struct Config {
     pub net: NetConfig,
     pub protection: Protection,
     pub sasl: SaslConfig,
+    /// `DigestAuthenticationProvider.superPasswordFile`.
+    pub super_password_file: Option<PathBuf>,
     pub admin: AdminConfig,
     pub metrics: Option<MetricsConfig>,
     pub pauses: Option<PauseConfig>,

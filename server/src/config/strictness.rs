@@ -29,6 +29,7 @@ const ALSO_PROTECT: &[&str] = &[
 const PROTECT_NOTHING: &[&str] = &[
     "allowSaslFailedClients",
     "DigestAuthenticationProvider.superDigest",
+    "DigestAuthenticationProvider.superPasswordFile",
     "enableEagerACLCheck",
     "IPAuthenticationProvider.usexforwardedfor",
     "letAnySaslUserDoX",

@@ -3,6 +3,7 @@
 use std::collections::{BTreeSet, HashSet};
 use std::net::IpAddr;
 
+use zk_core::pipeline::auth::is_administrator;
 use zk_jute::records::Id;
 use zk_member_api::insight::{AuthMethod, Client, Protection};
 
@@ -34,6 +35,7 @@ impl KnownClient {
         let (mut auth, mut digests, mut room) = (BTreeSet::new(), Vec::new(), DIGESTS_MAX);
         for id in ids {
             let method = match &*id.scheme {
+                "super" if is_administrator(id) => AuthMethod::Administrator,
                 "ip" | "super" => continue,
                 "sasl" => AuthMethod::Sasl,
                 "x509" => AuthMethod::Certificate,
@@ -45,6 +47,10 @@ impl KnownClient {
                 room -= id.id.len();
                 digests.push(id.id.to_string());
             }
+        }
+
+        if auth.contains(&AuthMethod::Administrator) {
+            auth.remove(&AuthMethod::Unverified);
         }
 
         let client = Client { address: address.to_string(), identity };

@@ -17,6 +17,7 @@ mod ports;
 mod reload;
 mod stop;
 pub mod stopped;
+mod super_password;
 #[cfg(test)]
 mod tests;
 mod threads;
@@ -218,6 +219,7 @@ pub async fn launch(sources: Sources) -> Result<Running, StartError> {
     let questions = insight::on_socket(server.admin.clone(), server.admin_thread.clone());
     let socket_file =
         socket::start(&server.admin.config.storage.data_dir, server.admin.admin_actions.clone(), questions);
+    super_password::start(&server.admin.config).context("reading the administrator's password")?;
     users::start(sources.clone(), &server.servers.client).context("reloading the users")?;
     reload::start(sources, server.servers.client.clone()).context("reloading the configuration")?;
     server.serve(ports).context("admin and metrics ports")?;

@@ -6,6 +6,7 @@ mod admin_golden;
 mod admin_http;
 mod admin_privacy;
 mod admin_transfer;
+mod administrator;
 mod anchored_directories;
 mod audit;
 mod backpressure;

@@ -77,6 +77,8 @@ pub struct Protection {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum AuthMethod {
+    /// The password of `DigestAuthenticationProvider.superPasswordFile`.
+    Administrator,
     Sasl,
     /// A `digest` login with a password that a chroot has at present.
     ZkNode,

@@ -72,7 +72,9 @@ impl Client {
         on_event: impl Fn(&Event) + Send + Sync + 'static,
     ) -> Self {
         let chroot = servers.chroot.clone();
-        let shared = Arc::new(Shared::new(servers.hosts.len(), chroot.clone(), Box::new(on_event)));
+        let as_digest = |login| Request::Auth { kind: 0, scheme: "digest".into(), auth: Bytes::from(login) };
+        let auths = Vec::from_iter(settings.security.super_login.clone().map(as_digest));
+        let shared = Arc::new(Shared::new(servers.hosts.len(), chroot.clone(), auths, Box::new(on_event)));
         let runner = connection::Runner::new(servers, settings, shared.clone());
         let thread = std::thread::Builder::new().name("session".to_owned()).spawn(move || runner.run());
         Self { shared, thread: Mutex::new(Some(thread.expect("a thread for the session"))), chroot }

@@ -22,6 +22,8 @@ pub(crate) struct Security {
     pub(crate) tls: Option<TlsClient>,
     /// The SASL login.
     pub(crate) login: Option<LoginSettings>,
+    /// The `digest` credentials of the administrator.
+    pub(crate) super_login: Option<String>,
     /// `jute.maxbuffer`, which can only raise the limit of answers.
     pub(crate) max_buffer: usize,
 }

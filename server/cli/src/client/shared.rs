@@ -110,7 +110,13 @@ fn wait(replied: &Receiver<Reply>) -> Reply {
 }
 
 impl Shared {
-    pub(super) fn new(servers: usize, chroot: String, on_event: Box<dyn Fn(&Event) + Send + Sync>) -> Self {
+    /// `auths` are the logins with which each connection begins.
+    pub(super) fn new(
+        servers: usize,
+        chroot: String,
+        auths: Vec<Request>,
+        on_event: Box<dyn Fn(&Event) + Send + Sync>,
+    ) -> Self {
         let inner = Inner {
             state: SessionState::Connecting,
             closing: false,
@@ -121,7 +127,7 @@ impl Shared {
             problem: None,
             refused_answer: None,
             last_zxid: 0,
-            auths: Vec::new(),
+            auths,
             unawaited_auths: 0,
             watches: Watches::default(),
         };

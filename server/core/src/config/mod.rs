@@ -9,6 +9,7 @@ mod quorum_verifier;
 pub mod reconfig;
 pub mod server_line;
 pub mod static_file;
+mod super_password;
 mod timing;
 
 use std::sync::Arc;
@@ -21,6 +22,7 @@ pub use membership::{Member, Membership};
 pub use memory::{MemoryBudget, TreeAge};
 pub use quorum_verifier::QuorumVerifier;
 pub use server_line::{HostPort, ServerLine};
+pub use super_password::{SUPER_USER, SuperPassword};
 pub use timing::Timing;
 
 /// The configurations of the ensemble that a member knows.
@@ -216,6 +218,8 @@ pub struct Rules {
     pub digest_algorithm: Option<DigestAlgorithm>,
     /// `zookeeper.DigestAuthenticationProvider.superDigest`, as `user:base64`.
     pub super_digest: Option<Arc<str>>,
+    /// The content of `DigestAuthenticationProvider.superPasswordFile`.
+    pub super_password: SuperPassword,
     /// The scheme `x509` is registered: TLS is on for clients, or `authProvider.x509` says so.
     pub x509: bool,
     /// The scheme `key` is registered (`authProvider.1=...KeyAuthenticationProvider`).
@@ -274,6 +278,7 @@ impl Default for Rules {
             enforce_chroots: false,
             digest_algorithm: Some(DigestAlgorithm::default()),
             super_digest: None,
+            super_password: SuperPassword::default(),
             x509: false,
             key: false,
             x509_super_user: None,

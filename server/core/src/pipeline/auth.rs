@@ -20,6 +20,10 @@ use crate::znode::is_valid_ip;
 /// Among the required schemes, this stands for the password of a chroot. No identity has it.
 pub const CHROOT_SCHEME: &str = "chroot";
 
+/// The id of the scheme `super` that marks the [administrator](crate::config::SuperPassword). That of other super users is empty, or the
+/// subject of a certificate.
+const ADMINISTRATOR: &str = "administrator";
+
 /// Why a login is not accepted.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum AuthRefusal {
@@ -35,6 +39,15 @@ pub enum AuthRefusal {
 /// # Errors
 /// A scheme that is not registered, or the name of another ensemble.
 pub fn authenticate(scheme: &str, auth: &[u8], peer: IpAddr, rules: &Rules) -> Result<Vec<Id>, AuthRefusal> {
+    // The administrator must get in whatever else is set, so also while the scheme is off for others.
+    if scheme == "digest" && rules.super_password.accepts(auth) {
+        let digest = rules.digest_algorithm.map(|algorithm| algorithm.id(&String::from_utf8_lossy(auth)));
+        return Ok([id("super", ADMINISTRATOR)]
+            .into_iter()
+            .chain(digest.map(|digest| id("digest", &digest)))
+            .collect());
+    }
+
     match (scheme, rules.digest_algorithm, &rules.ensemble_names) {
         ("digest", Some(algorithm), _) => {
             let digest = algorithm.id(&String::from_utf8_lossy(auth));
@@ -82,7 +95,13 @@ pub fn sasl_ids(user: &str, rules: &Rules) -> Vec<Id> {
 
 /// True if a connection with these identities may ask for anything (upstream `AuthenticationHelper`).
 pub fn suffices(ids: &[Id], rules: &Rules) -> bool {
-    rules.required_schemes.is_empty() || ids.iter().any(|id| rules.required_schemes.contains(&id.scheme))
+    let is_enough = |id: &Id| rules.required_schemes.contains(&id.scheme) || is_administrator(id);
+    rules.required_schemes.is_empty() || ids.iter().any(is_enough)
+}
+
+/// True for the identity that the password of the [administrator](crate::config::SuperPassword) proves.
+pub fn is_administrator(id: &Id) -> bool {
+    &*id.scheme == "super" && &*id.id == ADMINISTRATOR
 }
 
 /// The identity every connection has from the start.
