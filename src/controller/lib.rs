@@ -16,6 +16,7 @@ pub mod kube;
 pub mod local;
 pub mod manager;
 pub mod metrics;
+mod own_ca;
 pub mod page;
 mod permissions;
 mod retries;

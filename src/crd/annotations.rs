@@ -23,6 +23,8 @@ pub const REPLACE: &str = "zkensemble.dev/replace";
 pub const MOVE: &str = "zkensemble.dev/move";
 /// Annotation `ID@TIME` that asks once to make a voter the leader. It expires as [`REPLACE`].
 pub const LEAD: &str = "zkensemble.dev/lead";
+/// Annotation that makes the operator replace its CA for this ensemble when its value changes.
+pub const REPLACE_CA: &str = "zkensemble.dev/replace-ca";
 /// Annotation that turns off the dry runs of pods while its value is `"true"`.
 pub const SKIP_DRY_RUN: &str = "zkensemble.dev/skip-dry-run";
 /// Annotation `SURVIVING-ID@EXPIRY` that allows an ensemble that lost its majority to continue with one member's data,

@@ -57,7 +57,10 @@ const REASONS: &[(&str, &[&str])] = &[
     ("the name and the namespace of the resource are the id", &["ensemble.id"]),
     ("the operator tells each member the zone of its node", &["keeper.availabilityZone"]),
     ("members authenticate each other by certificates; use spec.tls.quorum", &["quorum.auth."]),
-    ("the resource would show the password; use superUser with spec.auth", &["SASLAuthenticationProvider."]),
+    (
+        "the operator generates the password of an administrator",
+        &["DigestAuthenticationProvider.superPasswordFile", "SASLAuthenticationProvider."],
+    ),
     (
         "it could lose data or turn its protection off",
         &[

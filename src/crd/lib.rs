@@ -32,7 +32,7 @@ mod words;
 
 pub use annotations::{
     ACKNOWLEDGE, APPROVE, ASSUME_NEW_VOLUMES, BACKUP, DRILL, FENCE, KUBECTL_RESTARTED_AT, LEAD, MOVE, PAUSE,
-    PROMOTE, RECOVER, REPLACE, RESTARTED_AT, RESYNC, SKIP_DRY_RUN,
+    PROMOTE, RECOVER, REPLACE, REPLACE_CA, RESTARTED_AT, RESYNC, SKIP_DRY_RUN,
 };
 pub use backup::{AgentSpec, BackupSpec, Encryption, SecretKey, StoreSpec};
 pub use bootstrap::{BootstrapSpec, OldEnsembleSpec, OldVolumesSpec, Preset, RecoverySource, RecoverySpec};

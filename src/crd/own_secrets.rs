@@ -1,7 +1,8 @@
 //! Keeps the operator's own Secrets out of pods.
 //!
 //! The Secret `NAME-acts` contains the token for requests that change a member. A sidecar that could read it could
-//! change every member, also those of another ensemble.
+//! change every member, also those of another ensemble. The Secrets with the key of the CA and with the administrator's password
+//! end in the same way.
 
 use schemars::Schema;
 use serde_json::{Value, json};

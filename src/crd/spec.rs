@@ -16,7 +16,7 @@ use super::backup::{AgentSpec, BackupSpec};
 use super::bootstrap::{BootstrapSpec, OldEnsembleSpec};
 use super::metadata::InheritedMetadata;
 use super::pod_template::{PodTemplate, described};
-use super::protection::{AuthSpec, TlsSpec, also_accept_rule};
+use super::protection::{AuthSpec, TlsSpec, also_accept_rule, implied_login_rule};
 use super::quantity;
 use super::service::ServiceSpec;
 use super::status::ZkEnsembleStatus;
@@ -97,6 +97,7 @@ const OTHER_CLAIMS: &str = "!has(self.spec.bootstrap) || !has(self.spec.bootstra
     validation = also_accept_rule(1),
     validation = also_accept_rule(2),
     validation = also_accept_rule(3),
+    validation = implied_login_rule(),
     scale(
         spec_replicas_path = ".spec.replicas",
         status_replicas_path = ".status.replicas",
@@ -197,8 +198,8 @@ pub struct ZkEnsembleSpec {
     #[serde(default)]
     pub metrics: MetricsSpec,
 
-    /// TLS for clients and between members. Certificates are in Secrets with `tls.crt`, `tls.key` and `ca.crt`, as cert-manager
-    /// writes them. Members reload changed certificates without a restart.
+    /// TLS for clients and between members. The operator issues the certificates, unless you name Secrets with `tls.crt`, `tls.key` and
+    /// `ca.crt`, as cert-manager writes them. Members reload changed certificates without a restart.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<TlsSpec>,
 

@@ -55,6 +55,10 @@ pub struct ZkEnsembleStatus {
     /// is missing or the certificate lacks its name. It has the port for TLS if `spec.tls.client.plaintext` is false.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub connection_string: Option<String>,
+    /// The CA with which clients verify the members, in PEM, if the operator issues the certificate of `spec.tls.client`. For some
+    /// minutes after a replacement, the previous CA follows it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ca_certificate: Option<String>,
     /// Name of the member that leads.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub leader: Option<String>,
@@ -104,8 +108,8 @@ pub struct ZkEnsembleStatus {
     /// between attempts.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub handover: Option<HandoverStatus>,
-    /// The Secret with the certificate for TLS between members. Internal to the operator: while TLS is being removed, the spec no longer
-    /// names it.
+    /// The Secret with the certificate for TLS between members. Internal to the operator: while members leave a Secret, the spec no
+    /// longer names it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub quorum_secret: Option<String>,
     /// Members that were allowed to vote without data in order to recover a lost majority, since there last was a leader. Internal

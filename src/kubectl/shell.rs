@@ -5,9 +5,10 @@ use std::process::{Command, ExitCode, Stdio};
 
 use anyhow::{Context as _, bail};
 use k8s_openapi::api::core::v1::Pod;
+use kube::ResourceExt as _;
 use zk_crd::{ClientAuth, MemberState, ZkEnsemble};
-use zk_plan::Role;
-use zk_plan::template::objects::CONTAINER;
+use zk_plan::template::objects::{CONTAINER, has_administrator};
+use zk_plan::{ADMINISTRATOR_DIR, PASSWORD_KEY, Role, users_secret};
 use zk_text::Lines;
 
 use super::cli::Scope;
@@ -36,11 +37,11 @@ pub(super) async fn run(
     let escapes = stdout().is_terminal() && !has_tty;
     let mut kubectl = Command::new("kubectl")
         .args(scope.flags(cluster.namespace()))
-        .args(["exec", &pod, "--container", CONTAINER])
+        .args(["exec", &pod.name_any(), "--container", CONTAINER])
         .args([format!("--stdin={reads}"), format!("--tty={has_tty}")])
         .args(["--", "zk-cli", "-server", "localhost:2181"])
         .args(tls_flags(&ensemble))
-        .args(login_flags(&ensemble))
+        .args(login_flags(&ensemble, &pod))
         .args(scope.output.map(|_| "--output=json"))
         .args(words)
         .stdout(if escapes { Stdio::piped() } else { Stdio::inherit() })
@@ -54,16 +55,17 @@ pub(super) async fn run(
 }
 
 /// The leader comes last, because `zk-cli` uses the processor and the memory of the member's container.
-async fn ready_member(cluster: &Cluster, ensemble: &ZkEnsemble) -> anyhow::Result<String> {
+async fn ready_member(cluster: &Cluster, ensemble: &ZkEnsemble) -> anyhow::Result<Pod> {
     let members = ensemble.status.iter().flat_map(|status| &status.members);
     let mut members: Vec<_> = members.filter(|member| member.state != MemberState::Divergent).collect();
     members.sort_by_key(|member| (!member.joined, member.role == Role::Leader));
     for member in members {
         // The status is old while the operator is down.
         let pod = cluster.api::<Pod>().get_opt(&member.name).await.context("this command reads the pods")?;
-        let conditions = pod.and_then(|pod| pod.status?.conditions).unwrap_or_default();
-        if conditions.iter().any(|condition| condition.type_ == "Ready" && condition.status == "True") {
-            return Ok(member.name.clone());
+        let Some(pod) = pod else { continue };
+        let mut conditions = pod.status.iter().flat_map(|status| status.conditions.iter().flatten());
+        if conditions.any(|condition| condition.type_ == "Ready" && condition.status == "True") {
+            return Ok(pod);
         }
     }
     bail!("no member of {} is ready: see {}", ensemble.name(), hint(ensemble, "status"))
@@ -77,7 +79,7 @@ fn tls_flags(ensemble: &ZkEnsemble) -> Vec<String> {
     let mut properties = vec!["client.secure=true".to_owned(), "ssl.hostnameVerification=false".to_owned()];
     properties
         .extend([format!("ssl.trustStore.location={TLS_DIR}/ca.crt"), "ssl.trustStore.type=PEM".to_owned()]);
-    if client.client_auth == ClientAuth::Need {
+    if client.client_auth() == ClientAuth::Need {
         properties.extend([
             format!("ssl.keyStore.location={TLS_DIR}/tls.crt"),
             format!("ssl.keyStore.keyLocation={TLS_DIR}/tls.key"),
@@ -87,11 +89,21 @@ fn tls_flags(ensemble: &ZkEnsemble) -> Vec<String> {
     properties.iter().map(|property| format!("-Dzookeeper.{property}")).collect()
 }
 
-/// If a login is required, `zk-cli` takes a password from the members' own file. The password stays in the pod.
-fn login_flags(ensemble: &ZkEnsemble) -> Vec<String> {
-    if !ensemble.spec.auth.as_ref().is_some_and(|auth| auth.required) {
-        return Vec::new();
+/// `zk-cli` takes its passwords from the member's own files, so they stay in the pod.
+fn login_flags(ensemble: &ZkEnsemble, pod: &Pod) -> Vec<String> {
+    let mut flags = Vec::new();
+    if has_administrator(pod) {
+        let file = format!("{ADMINISTRATOR_DIR}/{PASSWORD_KEY}");
+        flags.push(format!("-Dzookeeper.DigestAuthenticationProvider.superPasswordFile={file}"));
     }
-    let user = ensemble.spec.config.get("superUser").map(|name| format!("-Dzookeeper.sasl.user={name}"));
-    user.into_iter().chain([format!("-Dzookeeper.sasl.users={USERS}")]).collect()
+
+    // A server of 0.4.0, which `spec.version` can pin, has no administrator, and admits only a SASL user.
+    let requires_login = ensemble.spec.auth.as_ref().is_some_and(|auth| auth.required);
+    if requires_login && users_secret(ensemble).is_some() {
+        flags.extend(
+            ensemble.spec.config.get("superUser").map(|name| format!("-Dzookeeper.sasl.user={name}")),
+        );
+        flags.push(format!("-Dzookeeper.sasl.users={USERS}"));
+    }
+    flags
 }

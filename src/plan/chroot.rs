@@ -13,13 +13,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
 use zk_core::config::DigestAlgorithm;
-use zk_crd::{ConditionExt as _, Tenant, ZkEnsemble, ZkNode, ZkNodeStatus};
+use zk_crd::{ConditionExt as _, Login, Tenant, ZkEnsemble, ZkNode, ZkNodeStatus};
 use zk_member_api::{ApplicationLimits, ChrootState, Claimant, Holder};
 
 use super::layout::{Layout, POD_CLIENT_PORT, POD_SECURE_PORT};
 use crate::connection::ClientHosts;
 use crate::membership::Membership;
-use crate::template::secrets::client_tls;
+use crate::template::secrets::{AUTHORITY, client_tls};
 
 /// The key of the connection string. The keys are those of Stackable's operator, and valid in `envFrom`.
 pub const CONNECTION_KEY: &str = "ZOOKEEPER";
@@ -221,8 +221,8 @@ fn required_login(ensemble: &ZkEnsemble) -> Option<RequiredLogin<'_>> {
     if let Some(auth) = &ensemble.spec.auth
         && auth.required
     {
-        // `alsoAccept` admits the password, or a certificate. A client with a certificate can then show the password too.
-        if !auth.also_accept.is_empty() {
+        // A client with a certificate can then show the password too.
+        if auth.accepts(Login::ZkNode) || auth.accepts(Login::Certificate) {
             return None;
         }
         return Some(RequiredLogin {
@@ -272,13 +272,17 @@ pub fn connection(node: &ZkNode, ensemble: &ZkEnsemble) -> BTreeMap<String, Stri
             data.insert(format!("{key}_TLS"), format!("{secure}{path}"));
         }
     }
+
+    if let Some(authority) = ensemble.status.as_ref().and_then(|status| status.ca_certificate.clone()) {
+        data.insert(AUTHORITY.to_owned(), authority);
+    }
     data
 }
 
-/// Whether two ConfigMaps lead to the same chroot. One may be from before a scaling, or a stored one without the members.
+/// Whether two ConfigMaps lead to the same chroot. One may be from before a scaling or another CA, or a stored one without the members.
 #[must_use]
 pub fn is_same_connection(one: &BTreeMap<String, String>, other: &BTreeMap<String, String>) -> bool {
-    let lasts = |(key, _): &(&String, &String)| !key.starts_with(MEMBERS_KEY);
+    let lasts = |(key, _): &(&String, &String)| !key.starts_with(MEMBERS_KEY) && *key != AUTHORITY;
     one.iter().filter(lasts).eq(other.iter().filter(lasts))
 }
 

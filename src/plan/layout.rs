@@ -2,6 +2,8 @@
 
 use std::borrow::Borrow;
 
+use zk_crd::ACTS_SUFFIX;
+
 use crate::membership::MemberId;
 
 /// How a platform places members.
@@ -67,6 +69,10 @@ pub const POD_ADMIN_PORT: u16 = 8080;
 
 /// Directory with the token for requests that change a member.
 pub(crate) const ACTS_DIR: &str = "/etc/zookeeper-acts";
+/// Directory with the administrator's password.
+pub const ADMINISTRATOR_DIR: &str = "/etc/zookeeper-administrator";
+/// Key of that password in its Secret, and the name of its file.
+pub const PASSWORD_KEY: &str = "password";
 /// Where the separate volume for logs is mounted, if there is one.
 pub(crate) const LOG_VOLUME_DIR: &str = "/var/lib/zookeeper-log";
 /// Key of the token in the Secret, and the name of its file.
@@ -79,6 +85,8 @@ pub(crate) enum SecretPurpose {
     Client,
     /// TLS between members.
     Quorum,
+    /// The operator's CA and that of the user, while members change from one to the other.
+    BothAuthorities,
     /// The users that clients may log in as.
     Auth,
     /// The passwords of sessions.
@@ -95,6 +103,7 @@ impl SecretPurpose {
         match self {
             Self::Client => "tls-client",
             Self::Quorum => "tls-quorum",
+            Self::BothAuthorities => "operator-ca",
             Self::Auth => "auth",
             Self::Sessions => "session-secret",
             Self::OldTls => "bootstrap-tls",
@@ -213,12 +222,18 @@ impl Layout {
         }
     }
 
-    /// Directory with the files of `secret`.
+    /// Directory of a member with the files of `secret`.
     pub(crate) fn secret(&self, purpose: SecretPurpose, secret: &str) -> String {
-        match self {
-            Self::Machine { secrets, .. } => format!("{secrets}/{secret}"),
-            Self::Cluster { .. } => pod_secret(purpose),
-        }
+        self.secret_directory(secret).unwrap_or_else(|| pod_secret(purpose))
+    }
+
+    /// The directory that stands for `secret` on this machine. None in a cluster. The operator's own Secrets lie with the data, because
+    /// the directory of the user's file may be read-only, or under version control.
+    #[must_use]
+    pub fn secret_directory(&self, secret: &str) -> Option<String> {
+        let Self::Machine { root, secrets, .. } = self else { return None };
+        let parent = if secret.ends_with(ACTS_SUFFIX) { root } else { secrets };
+        Some(format!("{parent}/{secret}"))
     }
 
     /// The address on which the admin server listens. For an ensemble on this machine, it is never reachable from the

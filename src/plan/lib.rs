@@ -31,7 +31,7 @@
 //! | a member's trouble | [outdated](MemberView::outdated), [orphan](EnsembleView::is_orphan), [stuck](MemberView::stuck), [lost, cut off](Loss) |
 //! | a member's data | [history, blank, suspected](MemberData), [unusable](MemberData::is_unusable), [divergent, undecided](Consistency), [kept history](zk_member_api::ServerStatus::kept_histories) |
 //! | what the operator does | [step](Step), [sub-reconciler](SubReconciler), [gate](GateClosed), [handover](Step::Resign), [resync](Step::Resync), [recovery](SubReconciler::Recovery), [agent](agent::AgentJob) |
-//! | who may connect | [default policy](Access::is_requested), [rival](Policies::find_rival) |
+//! | who may connect | [the operator's CA](CaRequest), [default policy](Access::is_requested), [rival](Policies::find_rival) |
 //! | the ensemble's life | [begun](Observed::membership), [migration, old ensemble](OldEnsemble), [hibernation](Observed::hibernates), [on hold](TooOld), [hints](PlannerMemory::hints) |
 
 // The unit tests reuse the generic code that the library has compiled.
@@ -68,7 +68,9 @@ pub use zk_member_api::{
 };
 
 pub use self::held_template::HeldTemplate;
-pub use self::layout::{Address, Layout, MAX_BASE_PORT, Names, POD_ADMIN_PORT};
+pub use self::layout::{
+    ADMINISTRATOR_DIR, Address, Layout, MAX_BASE_PORT, Names, PASSWORD_KEY, POD_ADMIN_PORT,
+};
 pub use self::reconcilers::outcome::SubReconciler;
 pub use self::step::{MembershipChange, Step, StepKey};
 pub use crate::membership::{MemberId, Membership};
@@ -80,7 +82,7 @@ pub use crate::observation::loss::{Loss, out_of_service_command};
 pub use crate::observation::memory_limit::{MemoryRemedy, TooSmall};
 pub use crate::observation::observed::{
     AdmissionRefusal, FreeVolume, MemberServices, Network, Node, NodeCapacity, Observed, ObservedMember,
-    OldEnsemble, OldPodEnding, Process, SecretContents, UpgradeDelay, Volume, VolumeLimits,
+    OldEnsemble, OldPodEnding, OwnCaState, Process, SecretContents, UpgradeDelay, Volume, VolumeLimits,
 };
 pub use crate::observation::server_status::ServerStatus;
 pub use crate::observation::too_old::TooOld;
@@ -98,9 +100,12 @@ pub use crate::template::access::{Access, AccessLimit, Policies};
 pub use crate::template::certificates::{issuers, member_service};
 pub use crate::template::objects::{AwakeMembers, PendingRestarts};
 pub use crate::template::old_servers::old_pods;
+pub use crate::template::own_ca::{CaRequest, own_secret_name};
 pub use crate::template::release::Release;
 pub use crate::template::reloaded::Reloaded;
-pub use crate::template::secrets::{AUTHORITY, CERTIFICATE, secrets_of, session_secret_name};
+pub use crate::template::secrets::{
+    AUTHORITY, CERTIFICATE, KEY, client_secret, secrets_of, session_secret_name, users_secret,
+};
 pub use crate::template::server_image::ServerImage;
 pub use crate::template::transition::{TransitionLevel, TransitionStage};
 pub use crate::template::zoo_cfg::{pod_directories, zoo_cfg};

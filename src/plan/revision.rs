@@ -16,6 +16,12 @@ impl Revision {
         Self(text.to_owned())
     }
 
+    /// The hash alone, for tables. It differs between the stages too.
+    #[must_use]
+    pub fn hash_text(&self) -> &str {
+        self.0.split('-').next().unwrap_or_default()
+    }
+
     /// The revision as text.
     #[must_use]
     pub fn as_str(&self) -> &str {

@@ -37,9 +37,10 @@ rules:
     verbs: [get, list, watch, create, patch, delete]
   # Only by name, never in bulk. The operator reads its own tokens, the credentials of each ZkNode, and whether the Secrets of an ensemble exist.
   # It also fetches TLS Secrets, whose private keys come with them, to recognise a member and to check what cert-manager issued.
+  # `patch` renews the certificates that it issues itself.
   - apiGroups: [""]
     resources: [secrets]
-    verbs: [get, create]
+    verbs: [get, create, patch]
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
     verbs: [list, watch, patch, delete]

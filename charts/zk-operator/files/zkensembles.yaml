@@ -89,14 +89,14 @@ spec:
                     type: array
                   required:
                     default: false
-                    description: >-
-                      Whether members refuse clients that authenticate neither with SASL nor in a way
-                      that `alsoAccept` lists.
+                    description: |-
+                      Whether members refuse anonymous clients. They accept the administrator, and the ways that `alsoAccept` lists. With `secretName`
+                      they also accept SASL, and without it the passwords of ZkNodes.
                     type: boolean
                   secretName:
                     description: |-
                       The Secret whose key `jaas.conf` is a JAAS file, as for `java.security.auth.login.config`. The section `Server` of the file
-                      lists the SASL users. Members apply a change of the users without a restart.
+                      lists the SASL users. Members apply a change of the users without a restart. Without this field, there is no SASL.
                     maxLength: 253
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
@@ -104,9 +104,14 @@ spec:
                     x-kubernetes-validations:
                     - message: "names a Secret that ends in -acts: those hold the operator's tokens, and no pod may use them"
                       rule: "!self.endsWith('-acts')"
-                required:
-                - secretName
                 type: object
+                x-kubernetes-validations:
+                - message: "has no effect by itself: set required to true, or name the SASL users in secretName"
+                  rule: has(self.secretName) || self.required
+                - message: "with secretName, members accept the passwords of ZkNodes only if alsoAccept has ZkNode: add that, or their applications are locked out"
+                  rule: >-
+                    has(oldSelf.secretName) || !has(self.secretName) || !self.required ||
+                    has(self.alsoAccept) && 'ZkNode' in self.alsoAccept
               backup:
                 description: "Turns on backups: scheduled snapshots and a continuous copy of the transaction log, in an object store or on a PVC."
                 nullable: true
@@ -1658,7 +1663,7 @@ spec:
                 - message: >-
                     a key may not be set (the page Server settings of the manual lists the allowed
                     keys)
-                  messageExpression: "self.map(key, !(key in ['4lw.commands.whitelist', 'DigestAuthenticationProvider.enabled', 'DigestAuthenticationProvider.superDigest', 'X509AuthenticationProvider.superUser', 'admin.rateLimiterIntervalInMS', 'admin.snapshot.enabled', 'allowSaslFailedClients', 'announceClientAddresses', 'audit.enable', 'autoSessionSecret', 'autopurge.purgeInterval', 'autopurge.snapRetainCount', 'clientPortListenBacklog', 'clientTcpKeepAlive', 'closeSessionTxn.enabled', 'cnxTimeout', 'commitLogCount', 'connectToLearnerMasterLimit', 'connection_throttle_decrease_ratio', 'connection_throttle_drop_decrease', 'connection_throttle_drop_increase', 'connection_throttle_fill_count', 'connection_throttle_fill_time', 'connection_throttle_freeze_time', 'connection_throttle_global_session_weight', 'connection_throttle_local_session_weight', 'connection_throttle_renew_session_weight', 'connection_throttle_tokens', 'connection_throttle_weight_enabled', 'digest.enabled', 'electionPortBindRetry', 'emulate353TTLNodes', 'enableEagerACLCheck', 'enforce.auth.enabled', 'enforce.auth.schemes', 'enforceChroots', 'enforceQuota', 'extendedTypesEnabled', 'fastleader.maxNotificationInterval', 'fastleader.minNotificationInterval', 'fsync.warningthresholdms', 'globalOutstandingLimit', 'holdConnections', 'initLimit', 'java.security.krb5.conf', 'jute.maxbuffer', 'jvm.pause.info-threshold.ms', 'jvm.pause.monitor', 'jvm.pause.sleep.time.ms', 'jvm.pause.warn-threshold.ms', 'keeper.extensions', 'kerberos.removeHostFromPrincipal', 'kerberos.removeRealmFromPrincipal', 'largeRequestMaxBytes', 'largeRequestThreshold', 'leader.maxConcurrentDiffSyncs', 'leader.maxConcurrentSnapSyncs', 'leader.maxTimeToWaitForEpoch', 'letAnySaslUserDoX', 'localSessionsEnabled', 'localSessionsUpgradingEnabled', 'maxClientCnxns', 'maxCnxns', 'maxSessionTimeout', 'memory.dataMaxBytes', 'memory.limitBytes', 'minSessionTimeout', 'netty.server.outstandingHandshake.limit', 'nio.sessionlessCnxnTimeout', 'preAllocSize', 'readonlymode.enabled', 'request_stale_latency_check', 'request_throttle_drop_stale', 'request_throttle_max_requests', 'security.auth_to_local', 'selfCheck.intervalMs', 'snapCount', 'snapSizeLimitInKb', 'snapshot.compression.method', 'snapshotSizeFactor', 'ssl.allowReverseDnsLookup', 'ssl.ciphersuites', 'ssl.clientHostnameVerification', 'ssl.crl', 'ssl.enabledProtocols', 'ssl.handshakeDetectionTimeoutMillis', 'ssl.hostnameVerification', 'ssl.ocsp', 'ssl.quorum.ciphersuites', 'ssl.quorum.crl', 'ssl.quorum.enabledProtocols', 'ssl.quorum.handshakeDetectionTimeoutMillis', 'ssl.quorum.ocsp', 'superUser', 'syncLimit', 'tcpKeepAlive', 'throttled_op_wait_time', 'tickTime', 'txnLogSizeLimitInKb', 'znode.container.checkIntervalMs', 'znode.container.maxNeverUsedIntervalMs', 'znode.container.maxPerMinute']), '%s may not be set: %s (the page Server settings of the manual lists the allowed keys)'.format([key, key.startsWith('zookeeper.') ? 'write it without the prefix zookeeper.' : key.startsWith('server.') || key.startsWith('group.') || key.startsWith('weight.') || key == 'dynamicConfigFile' || key == 'electionAlg' || key == 'observerMasterPort' || key == 'oraclePath' || key == 'peerType' || key == 'reconfigEnabled' || key == 'standaloneEnabled' || key == 'version' ? 'the operator chooses the members; use spec.replicas and spec.observers' : key == 'clientPort' || key == 'clientPortAddress' || key.startsWith('multiAddress.') || key == 'quorumListenOnAllIPs' || key == 'secureClientPort' || key == 'secureClientPortAddress' ? 'the operator chooses addresses and ports; use spec.service' : key == 'dataDir' || key == 'dataLogDir' || key.startsWith('datadir.') || key.startsWith('disk.') ? 'the operator manages the volumes; use spec.storage' : key.startsWith('admin.') || key.startsWith('IPAuthenticationProvider.') || key.startsWith('metricsProvider.') ? 'the operator and the probes depend on the admin port; for Prometheus use spec.metrics' : key.startsWith('ssl.') || key.startsWith('client.') || key == 'fips-mode' || key == 'portUnification' || key == 'sslQuorum' || key == 'sslQuorumReloadCertFiles' ? 'the operator sets up TLS; use spec.tls' : key.startsWith('authProvider.') || key.startsWith('sasl.') || key == 'ensembleAuthName' || key.startsWith('java.security.auth.') || key == 'sessionRequireClientSASLAuth' ? 'the operator sets up authentication; use spec.auth' : key == 'ensemble.id' ? 'the name and the namespace of the resource are the id' : key == 'keeper.availabilityZone' ? 'the operator tells each member the zone of its node' : key.startsWith('quorum.auth.') ? 'members authenticate each other by certificates; use spec.tls.quorum' : key.startsWith('SASLAuthenticationProvider.') ? 'the resource would show the password; use superUser with spec.auth' : key == 'data.unusable' || key == 'db.autocreate' || key == 'forceSync' || key == 'jute.maxbuffer.extrasize' || key.startsWith('serializeLastProcessedZxid.') || key == 'skipACL' || key == 'snapshot.trust.empty' ? 'it could lose data or turn its protection off' : key == 'DigestAuthenticationProvider.digestAlg' ? 'during a rolling restart, members would disagree about the credentials of clients' : key == 'com.sun.net.ssl.checkRevocation' ? 'set ssl.crl or ssl.quorum.crl' : key == 'sessionSecretFile' ? 'the operator introduces the secret in steps; use spec.secretSessionPasswords' : key == 'leaderServes' ? 'a leader that serves no clients is not ready, so the PodDisruptionBudget would block every node drain' : 'zk-server does not know it or does not need it']))[0]"
+                  messageExpression: "self.map(key, !(key in ['4lw.commands.whitelist', 'DigestAuthenticationProvider.enabled', 'DigestAuthenticationProvider.superDigest', 'X509AuthenticationProvider.superUser', 'admin.rateLimiterIntervalInMS', 'admin.snapshot.enabled', 'allowSaslFailedClients', 'announceClientAddresses', 'audit.enable', 'autoSessionSecret', 'autopurge.purgeInterval', 'autopurge.snapRetainCount', 'clientPortListenBacklog', 'clientTcpKeepAlive', 'closeSessionTxn.enabled', 'cnxTimeout', 'commitLogCount', 'connectToLearnerMasterLimit', 'connection_throttle_decrease_ratio', 'connection_throttle_drop_decrease', 'connection_throttle_drop_increase', 'connection_throttle_fill_count', 'connection_throttle_fill_time', 'connection_throttle_freeze_time', 'connection_throttle_global_session_weight', 'connection_throttle_local_session_weight', 'connection_throttle_renew_session_weight', 'connection_throttle_tokens', 'connection_throttle_weight_enabled', 'digest.enabled', 'electionPortBindRetry', 'emulate353TTLNodes', 'enableEagerACLCheck', 'enforce.auth.enabled', 'enforce.auth.schemes', 'enforceChroots', 'enforceQuota', 'extendedTypesEnabled', 'fastleader.maxNotificationInterval', 'fastleader.minNotificationInterval', 'fsync.warningthresholdms', 'globalOutstandingLimit', 'holdConnections', 'initLimit', 'java.security.krb5.conf', 'jute.maxbuffer', 'jvm.pause.info-threshold.ms', 'jvm.pause.monitor', 'jvm.pause.sleep.time.ms', 'jvm.pause.warn-threshold.ms', 'keeper.extensions', 'kerberos.removeHostFromPrincipal', 'kerberos.removeRealmFromPrincipal', 'largeRequestMaxBytes', 'largeRequestThreshold', 'leader.maxConcurrentDiffSyncs', 'leader.maxConcurrentSnapSyncs', 'leader.maxTimeToWaitForEpoch', 'letAnySaslUserDoX', 'localSessionsEnabled', 'localSessionsUpgradingEnabled', 'maxClientCnxns', 'maxCnxns', 'maxSessionTimeout', 'memory.dataMaxBytes', 'memory.limitBytes', 'minSessionTimeout', 'netty.server.outstandingHandshake.limit', 'nio.sessionlessCnxnTimeout', 'preAllocSize', 'readonlymode.enabled', 'request_stale_latency_check', 'request_throttle_drop_stale', 'request_throttle_max_requests', 'security.auth_to_local', 'selfCheck.intervalMs', 'snapCount', 'snapSizeLimitInKb', 'snapshot.compression.method', 'snapshotSizeFactor', 'ssl.allowReverseDnsLookup', 'ssl.ciphersuites', 'ssl.clientHostnameVerification', 'ssl.crl', 'ssl.enabledProtocols', 'ssl.handshakeDetectionTimeoutMillis', 'ssl.hostnameVerification', 'ssl.ocsp', 'ssl.quorum.ciphersuites', 'ssl.quorum.crl', 'ssl.quorum.enabledProtocols', 'ssl.quorum.handshakeDetectionTimeoutMillis', 'ssl.quorum.ocsp', 'superUser', 'syncLimit', 'tcpKeepAlive', 'throttled_op_wait_time', 'tickTime', 'txnLogSizeLimitInKb', 'znode.container.checkIntervalMs', 'znode.container.maxNeverUsedIntervalMs', 'znode.container.maxPerMinute']), '%s may not be set: %s (the page Server settings of the manual lists the allowed keys)'.format([key, key.startsWith('zookeeper.') ? 'write it without the prefix zookeeper.' : key.startsWith('server.') || key.startsWith('group.') || key.startsWith('weight.') || key == 'dynamicConfigFile' || key == 'electionAlg' || key == 'observerMasterPort' || key == 'oraclePath' || key == 'peerType' || key == 'reconfigEnabled' || key == 'standaloneEnabled' || key == 'version' ? 'the operator chooses the members; use spec.replicas and spec.observers' : key == 'clientPort' || key == 'clientPortAddress' || key.startsWith('multiAddress.') || key == 'quorumListenOnAllIPs' || key == 'secureClientPort' || key == 'secureClientPortAddress' ? 'the operator chooses addresses and ports; use spec.service' : key == 'dataDir' || key == 'dataLogDir' || key.startsWith('datadir.') || key.startsWith('disk.') ? 'the operator manages the volumes; use spec.storage' : key.startsWith('admin.') || key.startsWith('IPAuthenticationProvider.') || key.startsWith('metricsProvider.') ? 'the operator and the probes depend on the admin port; for Prometheus use spec.metrics' : key.startsWith('ssl.') || key.startsWith('client.') || key == 'fips-mode' || key == 'portUnification' || key == 'sslQuorum' || key == 'sslQuorumReloadCertFiles' ? 'the operator sets up TLS; use spec.tls' : key.startsWith('authProvider.') || key.startsWith('sasl.') || key == 'ensembleAuthName' || key.startsWith('java.security.auth.') || key == 'sessionRequireClientSASLAuth' ? 'the operator sets up authentication; use spec.auth' : key == 'ensemble.id' ? 'the name and the namespace of the resource are the id' : key == 'keeper.availabilityZone' ? 'the operator tells each member the zone of its node' : key.startsWith('quorum.auth.') ? 'members authenticate each other by certificates; use spec.tls.quorum' : key == 'DigestAuthenticationProvider.superPasswordFile' || key.startsWith('SASLAuthenticationProvider.') ? 'the operator generates the password of an administrator' : key == 'data.unusable' || key == 'db.autocreate' || key == 'forceSync' || key == 'jute.maxbuffer.extrasize' || key.startsWith('serializeLastProcessedZxid.') || key == 'skipACL' || key == 'snapshot.trust.empty' ? 'it could lose data or turn its protection off' : key == 'DigestAuthenticationProvider.digestAlg' ? 'during a rolling restart, members would disagree about the credentials of clients' : key == 'com.sun.net.ssl.checkRevocation' ? 'set ssl.crl or ssl.quorum.crl' : key == 'sessionSecretFile' ? 'the operator introduces the secret in steps; use spec.secretSessionPasswords' : key == 'leaderServes' ? 'a leader that serves no clients is not ready, so the PodDisruptionBudget would block every node drain' : 'zk-server does not know it or does not need it']))[0]"
                   rule: >-
                     self.all(key, key in ['4lw.commands.whitelist',
                     'DigestAuthenticationProvider.enabled', 'DigestAuthenticationProvider.superDigest',
@@ -4751,8 +4756,8 @@ spec:
                 type: array
               tls:
                 description: |-
-                  TLS for clients and between members. Certificates are in Secrets with `tls.crt`, `tls.key` and `ca.crt`, as cert-manager
-                  writes them. Members reload changed certificates without a restart.
+                  TLS for clients and between members. The operator issues the certificates, unless you name Secrets with `tls.crt`, `tls.key` and
+                  `ca.crt`, as cert-manager writes them. Members reload changed certificates without a restart.
                 nullable: true
                 properties:
                   client:
@@ -4760,25 +4765,23 @@ spec:
                     nullable: true
                     properties:
                       clientAuth:
-                        default: Need
-                        description: |-
-                          Whether clients have to present a certificate. With `Need` they must, with `Want` they may, and with `None` the members ask for
-                          none.
+                        description: Whether clients have to present a certificate. The values are those of upstream.
                         enum:
                         - Need
                         - Want
                         - None
+                        nullable: true
                         type: string
                       dnsNames:
                         description: >-
-                          Additional host names for the certificate that `issuerRef` requests, such as
-                          those of load balancers.
+                          Additional host names for a certificate from the operator or from `issuerRef`,
+                          such as those of load balancers.
                         items:
                           type: string
                         maxItems: 64
                         type: array
                       ipAddresses:
-                        description: IP addresses for the certificate that `issuerRef` requests.
+                        description: IP addresses for a certificate from the operator or from `issuerRef`.
                         items:
                           type: string
                         maxItems: 64
@@ -4814,7 +4817,7 @@ spec:
                       secretName:
                         description: |-
                           The Secret with the certificate that members show to clients. Members accept client certificates that the CA in its `ca.crt`
-                          signed.
+                          signed. Without this field, the operator issues the certificate, and publishes its CA in the ConfigMap `NAME.ca`.
                         maxLength: 253
                         minLength: 1
                         pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
@@ -4822,20 +4825,30 @@ spec:
                         x-kubernetes-validations:
                         - message: "names a Secret that ends in -acts: those hold the operator's tokens, and no pod may use them"
                           rule: "!self.endsWith('-acts')"
-                    required:
-                    - secretName
                     type: object
                     x-kubernetes-validations:
-                    - message: "dnsNames and ipAddresses need issuerRef: without it, the operator requests no certificate"
+                    - message: "dnsNames and ipAddresses have no effect on a certificate that you provide: add issuerRef, or remove secretName"
                       rule: >-
-                        has(self.issuerRef) || (!has(self.dnsNames) || size(self.dnsNames) == 0) &&
-                        (!has(self.ipAddresses) || size(self.ipAddresses) == 0)
+                        has(self.issuerRef) || !has(self.secretName) || (!has(self.dnsNames) ||
+                        size(self.dnsNames) == 0) && (!has(self.ipAddresses) || size(self.ipAddresses) == 0)
+                    - message: >-
+                        issuerRef needs secretName, the Secret into which cert-manager writes the
+                        certificate
+                      rule: "!has(self.issuerRef) || has(self.secretName)"
+                    - message: "the operator's CA issues no client certificates: set clientAuth to None, or name a Secret with your own CA in secretName"
+                      rule: has(self.secretName) || !has(self.clientAuth) || self.clientAuth == 'None'
                   quorum:
                     description: >-
-                      TLS between members. The operator introduces or removes it in three rolling
-                      restarts, without an interruption.
+                      TLS between members. It is on by default, with a certificate from the
+                      operator's CA.
                     nullable: true
                     properties:
+                      enabled:
+                        description: |-
+                          With `false`, members use no TLS between them, so any server that reaches them can join, as Java servers must in a rollback. A
+                          change takes three rolling restarts, without an interruption.
+                        nullable: true
+                        type: boolean
                       issuerRef:
                         description: |-
                           An issuer of cert-manager. With it, the operator requests a certificate for the members' names, and cert-manager writes it
@@ -4863,7 +4876,8 @@ spec:
                       secretName:
                         description: |-
                           The Secret with the certificate that all members show to each other. It must be valid for their host names, for example with
-                          `*.NAME-headless.NAMESPACE.svc.cluster.local`, and `ca.crt` must be the CA that signed it.
+                          `*.NAME-headless.NAMESPACE.svc.cluster.local`, and `ca.crt` must be the CA that signed it. Without this field, the operator
+                          issues the certificate. Adding or removing the field takes two rolling restarts, without an interruption.
                         maxLength: 253
                         minLength: 1
                         pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
@@ -4871,15 +4885,18 @@ spec:
                         x-kubernetes-validations:
                         - message: "names a Secret that ends in -acts: those hold the operator's tokens, and no pod may use them"
                           rule: "!self.endsWith('-acts')"
-                    required:
-                    - secretName
                     type: object
+                    x-kubernetes-validations:
+                    - message: >-
+                        issuerRef needs secretName, the Secret into which cert-manager writes the
+                        certificate
+                      rule: "!has(self.issuerRef) || has(self.secretName)"
                 type: object
                 x-kubernetes-validations:
-                - message: "must say where members speak TLS: client, quorum or both"
+                - message: "has no effect by itself: add client for TLS with clients. Members use TLS between them by default"
                   rule: has(self.client) || has(self.quorum)
                 - message: "client and quorum name one Secret and two issuers: use two Secrets, or one issuer"
-                  rule: "!has(self.client) || !has(self.quorum) || !has(self.client.issuerRef) || !has(self.quorum.issuerRef) || self.client.secretName != self.quorum.secretName || self.client.issuerRef.name == self.quorum.issuerRef.name && self.client.issuerRef.kind == self.quorum.issuerRef.kind && self.client.issuerRef.group == self.quorum.issuerRef.group"
+                  rule: "!has(self.client) || !has(self.quorum) || !has(self.client.issuerRef) || !has(self.quorum.issuerRef) || !has(self.client.secretName) || !has(self.quorum.secretName) || self.client.secretName != self.quorum.secretName || self.client.issuerRef.name == self.quorum.issuerRef.name && self.client.issuerRef.kind == self.quorum.issuerRef.kind && self.client.issuerRef.group == self.quorum.issuerRef.group"
               version:
                 description: |-
                   Version of zk-server, which is the tag in the operator's repository of server images (the chart's `serverImage`). The
@@ -5038,6 +5055,12 @@ spec:
                   format: int64
                   type: integer
                 type: array
+              caCertificate:
+                description: |-
+                  The CA with which clients verify the members, in PEM, if the operator issues the certificate of `spec.tls.client`. For some
+                  minutes after a replacement, the previous CA follows it.
+                nullable: true
+                type: string
               closeCommand:
                 description: >-
                   The command that closes the client ports, if they are open and
@@ -5603,8 +5626,8 @@ spec:
                 type: array
               quorumSecret:
                 description: |-
-                  The Secret with the certificate for TLS between members. Internal to the operator: while TLS is being removed, the spec no longer
-                  names it.
+                  The Secret with the certificate for TLS between members. Internal to the operator: while members leave a Secret, the spec no
+                  longer names it.
                 nullable: true
                 type: string
               readyReplicas:
@@ -5950,14 +5973,19 @@ spec:
           message: "has no effect without required: true"
           rule: "!has(self.spec.auth) || !has(self.spec.auth.alsoAccept) || size(self.spec.auth.alsoAccept) == 0 || self.spec.auth.required"
         - fieldPath: .spec.auth.alsoAccept
-          message: Certificate needs spec.tls.client with the clientAuth Want or Need
-          rule: "!has(self.spec.auth) || !has(self.spec.auth.alsoAccept) || !('Certificate' in self.spec.auth.alsoAccept) || has(self.spec.tls) && has(self.spec.tls.client) && self.spec.tls.client.clientAuth != 'None'"
+          message: >-
+            Certificate needs spec.tls.client with a secretName, and with the clientAuth
+            Want or Need
+          rule: "!has(self.spec.auth) || !has(self.spec.auth.alsoAccept) || !('Certificate' in self.spec.auth.alsoAccept) || has(self.spec.tls) && has(self.spec.tls.client) && has(self.spec.tls.client.secretName) && (!has(self.spec.tls.client.clientAuth) || self.spec.tls.client.clientAuth != 'None')"
         - fieldPath: .spec.auth.alsoAccept
           message: "ZkNode needs the scheme digest: remove DigestAuthenticationProvider.enabled from spec.config"
           rule: "!has(self.spec.auth) || !has(self.spec.auth.alsoAccept) || !('ZkNode' in self.spec.auth.alsoAccept) || !has(self.spec.config) || !('DigestAuthenticationProvider.enabled' in self.spec.config) || self.spec.config['DigestAuthenticationProvider.enabled'] == 'true'"
         - fieldPath: .spec.auth.alsoAccept
           message: "replaces enforce.auth.enabled and enforce.auth.schemes: remove them from spec.config"
           rule: "!has(self.spec.auth) || !has(self.spec.auth.alsoAccept) || size(self.spec.auth.alsoAccept) == 0 || !has(self.spec.config) || !('enforce.auth.enabled' in self.spec.config || 'enforce.auth.schemes' in self.spec.config)"
+        - fieldPath: .spec.auth
+          message: "without secretName, members demand the passwords of ZkNodes: remove enforce.auth.enabled, enforce.auth.schemes and DigestAuthenticationProvider.enabled from spec.config"
+          rule: "!has(self.spec.auth) || has(self.spec.auth.secretName) || !has(self.spec.config) || !('enforce.auth.enabled' in self.spec.config || 'enforce.auth.schemes' in self.spec.config || 'DigestAuthenticationProvider.enabled' in self.spec.config && self.spec.config['DigestAuthenticationProvider.enabled'] != 'true')"
     served: true
     storage: true
     subresources:

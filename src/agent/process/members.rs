@@ -40,7 +40,9 @@ impl Voters {
         let token = zk_text::file::read_token(secrets.join(TOKEN_KEY)).unwrap_or_default();
         let ports = task.members.iter().cloned().map(|(host, port)| {
             let tls = task.tls.then(|| MemberTls::new(certificate.as_bytes(), authority.as_bytes(), &host));
-            let tls = tls.transpose().map_err(|why| failed(format!("spec.tls.quorum.secretName: {why}")))?;
+            let tls = tls
+                .transpose()
+                .map_err(|why| failed(format!("the Secret for TLS between members: {why}")))?;
             Ok(Arc::new(AdminPort { host, port, tls, token: token.clone() }))
         });
         *self.ports.lock() = ports.collect::<Result<_, BackupError>>()?;

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 /// How long a changed Secret may take to reach the members. A kubelet updates its pods about once a minute.
-const PROPAGATION: Duration = Duration::from_secs(120);
+pub(super) const PROPAGATION: Duration = Duration::from_secs(120);
 
 /// The names in the Secret, each with the time from which the members show it.
 #[derive(Debug, Default)]

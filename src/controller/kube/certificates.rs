@@ -121,7 +121,9 @@ impl StepContext<'_> {
 fn is_being_left(ensemble: &ZkEnsemble, observation: &ClusterObservation, secret: &str) -> bool {
     let named = ensemble.spec.tls.iter().any(|tls| {
         let client = tls.client.iter().map(|tls| &tls.secret_name);
-        client.chain(tls.quorum.iter().map(|tls| &tls.secret_name)).any(|name| name == secret)
+        client
+            .chain(tls.quorum.iter().map(|tls| &tls.secret_name))
+            .any(|name| name.as_deref() == Some(secret))
     });
     !named && (secrets_of(&Ensemble::from(ensemble)).contains(secret) || observation.mounts(secret))
 }

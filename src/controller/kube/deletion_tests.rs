@@ -94,6 +94,7 @@ async fn a_deployment_of_another_owner_stays_although_its_pod_looks_like_an_agen
         avoided_node: None,
         has_unready_voter: false,
         access: zk_plan::Access::default(),
+        client_ca: None,
     };
     let pod = serde_json::from_value(json!({ "metadata": { "labels": { AGENT: "other" } } })).expect("a pod");
     Agents::new(&api.cluster, &zoo, &desired_state, &[pod], &mut Deployed::default()).remove_others().await;

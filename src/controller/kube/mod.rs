@@ -41,6 +41,9 @@ mod observation;
 mod observe;
 mod old_ensemble;
 mod orphans;
+mod own_ca;
+#[cfg(test)]
+mod own_ca_tests;
 mod ownership;
 mod peer_addresses;
 mod platform;

@@ -20,8 +20,8 @@ use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use tracing::{debug, warn};
 use zk_crd::ZkEnsemble;
 use zk_plan::template::objects::{
-    Component, DesiredState, Manifest, ObjectKind, POD_MONITOR, put_settings, revision_of_config,
-    session_secret, stateful_set, stateful_set_name, token_secret,
+    Component, DesiredState, Manifest, ObjectKind, POD_MONITOR, administrator_secret, client_ca_name,
+    put_settings, revision_of_config, session_secret, stateful_set, stateful_set_name, token_secret,
 };
 use zk_plan::{Ensemble, HeldTemplate, PendingRestarts, Plan, Revision, TransitionStage};
 
@@ -112,9 +112,23 @@ impl StepContext<'_> {
         // These Secrets have random contents, so they are created once and never applied.
         if observation.token.is_none() {
             self.applier().create(&token_secret(&desired, &zk_probe::token()?)).await?;
+            // The first pods should find their certificate. The next observation reports it if that fails.
+            if observation.observed.secrets.own_ca.published.is_none() {
+                self.cluster.keep_own_ca(self.ensemble, None, true).await?;
+            }
         }
         if self.ensemble.spec.secret_session_passwords && !observation.has_session_secret {
             self.applier().create(&session_secret(&desired, &zk_probe::token()?)).await?;
+        }
+        let mut refusal = None;
+        if !observation.has_administrator {
+            let created = self.applier().create(&administrator_secret(&desired, &zk_probe::token()?)).await;
+            // Members that keep the template of an earlier operator do not mount it, and must stay managed under a quota of Secrets.
+            if self.cluster.renders(desired.ensemble, &desired.revision) {
+                created?;
+            } else {
+                refusal = created.err();
+            }
         }
         self.certificates(&desired, observation).await;
 
@@ -144,7 +158,6 @@ impl StepContext<'_> {
             held_revisions.insert(revision);
         }
 
-        let mut refusal = None;
         for manifest in &manifests {
             let result = if manifest.kind == POD_MONITOR {
                 self.apply_monitor(manifest, observation).await
@@ -339,8 +352,10 @@ impl StepContext<'_> {
         manifests: &[Manifest],
         observation: &ClusterObservation,
     ) -> Result<(), Error> {
+        let client_ca = client_ca_name(self.ensemble.name());
         for (kind, name) in observation.versions.keys() {
-            let is_optional = OPTIONAL.contains(kind) || *kind == POD_MONITOR;
+            let is_client_ca = *kind == ObjectKind::of::<ConfigMap>() && *name == client_ca;
+            let is_optional = OPTIONAL.contains(kind) || *kind == POD_MONITOR || is_client_ca;
             let is_wanted = manifests.iter().any(|manifest| manifest.kind == *kind && manifest.name == *name);
             if is_optional && !is_wanted {
                 debug!(namespace = self.namespace(), ensemble = self.ensemble.name(), kind = kind.kind, %name, "removing object");

@@ -38,6 +38,7 @@ pub(super) struct ClusterObservation {
     /// The token for requests that change a member. None before it was created.
     pub(super) token: Option<String>,
     pub(super) has_session_secret: bool,
+    pub(super) has_administrator: bool,
     /// The versions of the existing objects that belong to this resource.
     pub(super) versions: ObjectVersions,
     /// Whether the objects were read from the API server in this reconcile, and not taken from the watches.

@@ -87,12 +87,12 @@ impl Cluster {
         let objects = self.load_objects(ensemble, cached, fresh).await?;
 
         let must_read_unwatched = fresh || may_lack_secret(&objects.pods, now);
-        let current = match unwatched.take() {
-            Some(before) if !must_read_unwatched && before.is_current(ensemble, applied) => {
-                self.with_present_users(ensemble, before).await
-            }
-            before => self.read_unwatched(ensemble, applied, before.as_ref()).await?,
-        };
+        // The last result outlasts a failed read, because it may have the only copy of the CA.
+        let current =
+            match unwatched.take_if(|before| !must_read_unwatched && before.is_current(ensemble, applied)) {
+                Some(before) => self.with_present_users(ensemble, before).await,
+                None => self.read_unwatched(ensemble, applied, unwatched.as_ref()).await?,
+            };
         let unwatched = unwatched.insert(current);
 
         let mut versions = owned_versions(&objects, owner);
@@ -101,8 +101,8 @@ impl Cluster {
         // Until the ensemble has begun, the record names the members that may start without data. Afterwards it is the membership.
         let planned = Ensemble::from(ensemble);
         let record = membership_record(&planned, &objects, owner)?;
-        let layout =
-            Layout::Cluster { namespace: namespace.to_owned(), domain: ensemble.spec.cluster_domain.clone() };
+        let mut certificates = unwatched.certificates.wanted.clone();
+        certificates.extend(unwatched.own_ca.certificate(ensemble));
         let observed = Observed {
             membership: record.as_ref().filter(|record| record.begun).map(|record| record.members.clone()),
             first_members: record
@@ -114,10 +114,11 @@ impl Cluster {
             missing_secrets: unwatched.missing_secrets.clone(),
             secrets: SecretContents {
                 users_fault: unwatched.users_fault.clone(),
-                certificates: unwatched.certificates.wanted.clone(),
+                certificates,
+                own_ca: unwatched.own_ca.state.clone(),
             },
             network: network(ensemble, &versions, unwatched),
-            ..Observed::new(layout)
+            ..Observed::new(layout(ensemble))
         };
 
         let Objects { pods, sets, configs, pvcs, .. } = objects;
@@ -132,6 +133,7 @@ impl Cluster {
             pvcs,
             token: unwatched.token.clone(),
             has_session_secret: unwatched.has_session_secret,
+            has_administrator: unwatched.has_administrator,
             versions,
             fresh,
             // True on a cluster that assigns the user ids of pods itself and refuses pods that set their own, as OpenShift does.
@@ -221,6 +223,12 @@ impl Cluster {
         }
         Ok(())
     }
+}
+
+/// The hosts and ports of the members of `ensemble`.
+pub(super) fn layout(ensemble: &ZkEnsemble) -> Layout {
+    let namespace = ensemble.metadata.namespace.clone().unwrap_or_default();
+    Layout::Cluster { namespace, domain: ensemble.spec.cluster_domain.clone() }
 }
 
 /// Asks all running members at the same time.

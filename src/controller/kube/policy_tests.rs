@@ -154,7 +154,9 @@ async fn the_status_lists_what_the_spec_leaves_open() {
     let all = "all ports to any address, clients without authentication, clients without TLS, members without TLS, \
         guessable session passwords";
     let closed = "tls: { client: { secretName: c, plaintext: false }, quorum: { secretName: q } }, secretSessionPasswords: true";
-    for (spec, open) in [("networkPolicy: { mode: Disabled }", all), (closed, "")] {
+    for (spec, open) in
+        [("networkPolicy: { mode: Disabled }, tls: { quorum: { enabled: false } }", all), (closed, "")]
+    {
         let api = FakeApi::start();
         assert_eq!(settle(&api, &mut api.ensemble("zoo", spec)).await.open.join(", "), open);
     }

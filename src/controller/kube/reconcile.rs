@@ -494,6 +494,7 @@ pub(super) fn desired_state<'a>(plan: &Plan, observation: &'a ClusterObservation
         avoided_node: plan.memory.requests.iter().find_map(|request| request.node.clone()),
         has_unready_voter: has_unready_voter(plan, observation),
         access: plan.access.clone(),
+        client_ca: observed.client_ca(&observation.ensemble),
     }
 }
 

@@ -1,19 +1,27 @@
 //! Reads objects that the operator does not watch: Secrets, which it may only read by name, the PodMonitor, the
 //! Certificates and the NetworkPolicies of users. It reads them rarely, and always before it carries out a step.
-//! Only the Secret with the SASL users is read in each reconcile.
+//! Only the Secret with the SASL users is read in each reconcile. The operator's own certificate is issued here too, so that the
+//! planner never finds it missing.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use kube::api::{Api, ListParams};
 use zk_crd::ZkEnsemble;
-use zk_plan::template::objects::{CERTIFICATE_KIND, POD_MONITOR, TOKEN_KEY, token_secret_name};
-use zk_plan::{CERTIFICATE, Ensemble, Policies, issuers, secrets_of, session_secret_name};
+use zk_plan::template::objects::{
+    CERTIFICATE_KIND, POD_MONITOR, TOKEN_KEY, administrator_secret_name, token_secret_name,
+};
+use zk_plan::{
+    CERTIFICATE, Ensemble, Policies, client_secret, issuers, own_secret_name, secrets_of,
+    session_secret_name, users_secret,
+};
 
 use super::apply::{LastApplied, ObjectVersion, ObjectVersions};
 use super::certificate_names::CertificateNames;
 use super::certificates::Certificates;
+use super::own_ca::StoredCa;
 use super::{Cluster, Error};
 
 /// How long the result is used while nothing is missing.
@@ -30,6 +38,8 @@ pub(super) struct UnwatchedObjects {
     pub(super) users_fault: Option<String>,
     /// Whether the resource asks for the secret of session passwords, and it exists.
     pub(super) has_session_secret: bool,
+    pub(super) has_administrator: bool,
+    pub(super) own_ca: StoredCa,
     monitor: Option<ObjectVersion>,
     pub(super) certificates: Certificates,
     pub(super) client_certificate_names: CertificateNames,
@@ -38,7 +48,7 @@ pub(super) struct UnwatchedObjects {
     /// Whether the NetworkPolicies were listed.
     has_sought_rival: bool,
     /// The Secrets that were looked up.
-    secrets: Vec<String>,
+    secrets: BTreeSet<String>,
     at: Instant,
 }
 
@@ -61,10 +71,12 @@ impl UnwatchedObjects {
     pub(super) fn is_current(&self, ensemble: &ZkEnsemble, applied: &LastApplied) -> bool {
         let planned = Ensemble::from(ensemble);
         self.token.is_some()
+            && self.has_administrator
+            && self.own_ca.is_current(ensemble)
             && (self.has_sought_rival || !Policies::may_yield(&planned))
             && self.has_session_secret == ensemble.spec.secret_session_passwords
             && self.missing_secrets.is_empty()
-            && self.secrets.iter().map(String::as_str).eq(secrets_of(&planned))
+            && self.secrets == secrets_of(&planned)
             && self.monitor.as_ref() == applied.version(POD_MONITOR, ensemble.name())
             && self.certificates.are_issued(ensemble, applied)
             && self.at.elapsed() < CURRENT
@@ -103,21 +115,30 @@ impl Cluster {
                 Policies::find_rival(ensemble, &policies.list(&ListParams::default()).await?.items);
         }
 
+        // The token shows that the ensemble has got its names. Until then it gets no object, and its CA is only due.
+        let token = secrets.get_opt(&token_secret_name(name)).await?.and_then(|secret| token(&secret));
+        let known_ca = before.map(|before| &before.own_ca);
+        let own_ca = self.keep_own_ca(ensemble, known_ca, token.is_some()).await?;
+        let mut missing_secrets = missing_secrets(&secrets, ensemble).await?;
+        missing_secrets.retain(|secret| token.is_some() || *secret != own_secret_name(name));
+
         let names = client_certificate_names(&secrets, ensemble).await?;
         let unknown = CertificateNames::default();
         let known = before.map_or(&unknown, |before| &before.client_certificate_names);
         Ok(UnwatchedObjects {
             client_certificate_names: known.after(names, Instant::now()),
-            token: secrets.get_opt(&token_secret_name(name)).await?.and_then(|secret| token(&secret)),
-            missing_secrets: missing_secrets(&secrets, ensemble).await?,
+            token,
+            missing_secrets,
             users_fault: self.users_fault(ensemble).await?,
             has_session_secret: ensemble.spec.secret_session_passwords
                 && secrets.get_metadata_opt(&session_secret_name(name)).await?.is_some(),
+            has_administrator: secrets.get_metadata_opt(&administrator_secret_name(name)).await?.is_some(),
+            own_ca,
             monitor,
             certificates,
             rival_policy,
             has_sought_rival,
-            secrets: secrets_of(&Ensemble::from(ensemble)).into_iter().map(str::to_owned).collect(),
+            secrets: secrets_of(&Ensemble::from(ensemble)),
             at: Instant::now(),
         })
     }
@@ -136,10 +157,10 @@ impl Cluster {
     }
 
     async fn users_fault(&self, ensemble: &ZkEnsemble) -> Result<Option<String>, Error> {
-        let Some(auth) = &ensemble.spec.auth else { return Ok(None) };
+        let Some(name) = users_secret(ensemble) else { return Ok(None) };
         let namespace = ensemble.metadata.namespace.as_deref().unwrap_or_default();
         let secrets: Api<Secret> = Api::namespaced(self.client.clone(), namespace);
-        let Some(secret) = secrets.get_opt(&auth.secret_name).await? else { return Ok(None) };
+        let Some(secret) = secrets.get_opt(name).await? else { return Ok(None) };
 
         let files = secret.data.unwrap_or_default();
         Ok(zk_plan::users::fault(|key| files.get(key).map(|file| file.0.as_slice())))
@@ -151,10 +172,8 @@ async fn client_certificate_names(
     secrets: &Api<Secret>,
     ensemble: &ZkEnsemble,
 ) -> Result<Option<Vec<String>>, Error> {
-    let Some(client) = ensemble.spec.tls.as_ref().and_then(|tls| tls.client.as_ref()) else {
-        return Ok(None);
-    };
-    let Some(secret) = secrets.get_opt(&client.secret_name).await? else { return Ok(None) };
+    let Some(name) = client_secret(ensemble) else { return Ok(None) };
+    let Some(secret) = secrets.get_opt(&name).await? else { return Ok(None) };
 
     let certificate = secret.data.as_ref().and_then(|files| files.get(CERTIFICATE));
     Ok(Some(certificate.and_then(|file| zk_probe::host_names(&file.0)).unwrap_or_default()))
@@ -164,8 +183,8 @@ async fn client_certificate_names(
 async fn missing_secrets(api: &Api<Secret>, ensemble: &ZkEnsemble) -> Result<Vec<String>, Error> {
     let mut missing = Vec::new();
     for name in secrets_of(&Ensemble::from(ensemble)) {
-        if api.get_metadata_opt(name).await?.is_none() {
-            missing.push(name.to_owned());
+        if api.get_metadata_opt(&name).await?.is_none() {
+            missing.push(name);
         }
     }
     Ok(missing)

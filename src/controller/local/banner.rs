@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use zk_crd::ZkEnsemble;
-use zk_plan::{Address, Layout, Objects};
+use zk_plan::{AUTHORITY, Address, Layout, Objects, client_secret};
 
 /// The command for the command line client. It is in the directory of this program, or in a directory of `$PATH`.
 fn shell() -> String {
@@ -21,12 +21,12 @@ pub(super) fn text(ensemble: &ZkEnsemble, file: &Path, layout: &Layout, objects:
     };
     let clients = join(|at| format!("{}:{}", at.host, at.client_port), ",");
     let admins = join(|at| format!("http://{}:{}/commands", at.host, at.admin_port), "\n               ");
-    let secured = ensemble.spec.tls.as_ref().is_some_and(|tls| tls.client.is_some());
-    let secure = if secured {
-        format!("\n    with TLS   {}", join(|at| format!("{}:{}", at.host, at.secure_port), ","))
-    } else {
-        String::new()
-    };
+    let mut secure = String::new();
+    if let Some(secret) = client_secret(ensemble) {
+        let servers = join(|at| format!("{}:{}", at.host, at.secure_port), ",");
+        let directory = layout.secret_directory(&secret).unwrap_or_default();
+        secure = format!("\n    with TLS   {servers}\n    CA         {directory}/{AUTHORITY}");
+    }
     let first = addresses.first().copied();
     let (client, admin) = first.map_or((0, 0), |at| (at.client_port, at.admin_port));
     let root = match layout {

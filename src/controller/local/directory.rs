@@ -253,7 +253,7 @@ fn copy_end(log: &mut File, older: &Path) -> std::io::Result<()> {
 
 /// Replaces a file atomically and durably. A reader never sees a part of the new text, and text that is written later
 /// is on disk only if this text is.
-fn replace(path: &Path, text: &str) -> anyhow::Result<()> {
+pub(super) fn replace(path: &Path, text: &str) -> anyhow::Result<()> {
     put(path, text, true).with_context(|| format!("cannot write {}", path.display()))?;
     path.parent().map_or(Ok(()), sync)
 }

@@ -18,6 +18,7 @@ use zk_probe::ProbeError;
 use super::banner;
 use super::binary::Binary;
 use super::directory::Root;
+use super::own_ca::LocalCa;
 use super::printer::Printer;
 use super::source::{ManifestEdit, ManifestFile};
 use super::supervisor::{ProcessEvent, Supervisor};
@@ -38,6 +39,7 @@ pub(super) struct Machine {
     pub(super) supervisors: BTreeMap<MemberId, Supervisor>,
     pub(super) retries: Retries,
     history: History,
+    own_ca: LocalCa,
     pub(super) printer: Printer,
     metrics: Arc<Metrics>,
     pub(super) incarnations: u64,
@@ -74,6 +76,7 @@ impl Machine {
             supervisors: BTreeMap::new(),
             retries: Retries::default(),
             history: History::default(),
+            own_ca: LocalCa::default(),
             printer,
             metrics,
             incarnations: 0,
@@ -88,7 +91,8 @@ impl Machine {
     pub(super) async fn reconcile(&mut self) {
         self.poll_file();
         self.poll_children();
-        let mut observed = self.observe().await;
+        let secrets = self.own_ca.keep(&Ensemble::from(self.source.ensemble()), &self.layout);
+        let mut observed = Observed { secrets, ..self.observe().await };
         if self.membership.is_none() {
             match self.root.histories(self.source.ensemble().name()) {
                 Ok(found) => observed.stored = Some(found),
@@ -195,13 +199,9 @@ impl Machine {
 
     /// In local mode, a Secret is a directory.
     fn missing_secrets(&self) -> Vec<String> {
-        let Layout::Machine { secrets, .. } = &self.layout else { return Vec::new() };
-        let missing = |name: &&str| !Path::new(secrets).join(name).is_dir();
-        secrets_of(&Ensemble::from(self.source.ensemble()))
-            .into_iter()
-            .filter(missing)
-            .map(str::to_owned)
-            .collect()
+        let exists =
+            |name: &str| self.layout.secret_directory(name).is_some_and(|path| Path::new(&path).is_dir());
+        secrets_of(&Ensemble::from(self.source.ensemble())).into_iter().filter(|name| !exists(name)).collect()
     }
 
     /// Records the membership when it has changed, because no member may answer at the next start.

@@ -10,6 +10,7 @@ mod banner;
 mod binary;
 mod directory;
 mod machine;
+mod own_ca;
 mod printer;
 mod source;
 mod steps;

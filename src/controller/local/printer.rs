@@ -6,6 +6,7 @@ use std::io::Write as _;
 use std::time::Instant;
 
 use zk_crd::{MemberStatus, ZkEnsembleStatus};
+use zk_plan::Revision;
 use zk_text::{Plain, table};
 
 /// Prints text, and remembers it so that the same message is not repeated.
@@ -84,7 +85,7 @@ fn table(status: &ZkEnsembleStatus) -> String {
             shown(member.zxid.as_ref()),
             shown(member.lag),
             shown(member.disk.as_ref()),
-            member.revision.clone(),
+            Revision::recorded(&member.revision).hash_text().to_owned(),
             member.state.to_string(),
         ]
     }));

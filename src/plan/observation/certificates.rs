@@ -31,6 +31,8 @@ pub enum CertificateFault {
     Unanswered,
     /// cert-manager reports that the Certificate is not ready.
     NotReady(String),
+    /// The operator is the CA itself, and cannot issue or store the certificate.
+    NotIssued(String),
 }
 
 impl CertificateFault {
@@ -45,6 +47,9 @@ impl CertificateFault {
                 "the operator may not manage Certificate {name} ({why}): give it the RBAC permissions for cert-manager.io that its chart lists"
             ),
             Self::Refused(why) => format!("the operator cannot manage Certificate {name}: {why}"),
+            Self::NotIssued(why) => {
+                format!("the operator cannot issue the certificate in Secret {name}: {why}")
+            }
             Self::Unanswered => {
                 format!(
                     "cert-manager has yet to look at Certificate {name}: if this stays, check that cert-manager runs"

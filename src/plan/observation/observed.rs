@@ -14,6 +14,7 @@ use crate::membership::{MemberId, Membership};
 use crate::planner_memory::Ensemble;
 use crate::revision::Revision;
 use crate::template::access::Policies;
+use crate::template::own_ca::own_client_tls;
 use crate::template::release::Release;
 
 /// What an adapter saw of one ensemble in one reconcile.
@@ -75,8 +76,18 @@ pub struct Network {
 pub struct SecretContents {
     /// The [fault](crate::users::fault) in the Secret of `spec.auth`. None if it has none, or if the adapter does not look.
     pub users_fault: Option<String>,
-    /// The Certificates of [`crate::issuers`], by their Secrets. Empty if the platform requests none.
+    /// The Certificates of [`crate::issuers`] and the operator's own certificate, by their Secrets.
     pub certificates: BTreeMap<String, Certificate>,
+    pub own_ca: OwnCaState,
+}
+
+/// The state of [the operator's CA](crate::CaRequest).
+#[derive(Clone, Debug, Default)]
+pub struct OwnCaState {
+    /// What clients should trust, in PEM. None while there is no CA.
+    pub published: Option<String>,
+    /// A user's Secret whose CA the running members may not trust yet.
+    pub untrusted_secret: Option<String>,
 }
 
 /// What keeps members from their volumes, or from new ones.
@@ -160,6 +171,13 @@ pub enum OldPodEnding {
 }
 
 impl Observed {
+    /// The CA to publish, if clients get the operator's certificate.
+    #[must_use]
+    pub fn client_ca(&self, ensemble: &ZkEnsemble) -> Option<String> {
+        own_client_tls(ensemble)?;
+        self.secrets.own_ca.published.clone()
+    }
+
     /// An ensemble of which nothing exists.
     #[must_use]
     pub fn new(layout: Layout) -> Self {

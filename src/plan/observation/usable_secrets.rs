@@ -1,7 +1,7 @@
 //! Finds out whether members can start with the Secrets that the resource names, and explains to the user why not.
 //!
 //! For a Secret that the user provides, the operator checks that it exists, and for that of `spec.auth` also the syntax of the
-//! users. For one that it requests from cert-manager, `SecretContents::certificates` also says what is in it.
+//! users. For one that it issues, or requests from cert-manager, `SecretContents::certificates` also says what is in it.
 
 use zk_crd::{ClientAuth, Reason, ZkEnsemble};
 
@@ -9,13 +9,13 @@ use super::observed::Observed;
 use crate::membership::MemberId;
 use crate::planner_memory::Ensemble;
 use crate::template::certificates::{member_service, members_wildcard};
-use crate::template::secrets::{self, AUTHORITY, client_tls};
-use crate::template::transition::TransitionStage;
+use crate::template::secrets::{self, AUTHORITY, client_secret, client_tls, users_secret};
+use crate::template::transition::{TransitionLevel, TransitionStage};
 
 impl Observed {
     /// Why no member can start with the users in the Secret of `spec.auth`.
     pub(crate) fn invalid_users(&self, ensemble: &ZkEnsemble) -> Option<String> {
-        let secret = &ensemble.spec.auth.as_ref()?.secret_name;
+        let secret = users_secret(ensemble)?;
         let fault = self.secrets.users_fault.as_ref()?;
         Some(format!(
             "Secret {secret} is invalid ({fault}): correct it, because members cannot start with it. Running members keep the last \
@@ -25,7 +25,7 @@ impl Observed {
 
     /// Why no member can start with `secret`.
     fn unusable_secret(&self, ensemble: &Ensemble, secret: &str) -> Option<(Reason, String)> {
-        let has_users = ensemble.spec.auth.as_ref().is_some_and(|auth| auth.secret_name == secret);
+        let has_users = users_secret(ensemble) == Some(secret);
         if has_users && let Some(why) = self.invalid_users(ensemble) {
             return Some((Reason::SecretInvalid, why));
         }
@@ -57,7 +57,8 @@ impl Observed {
         self.missing_secrets
             .iter()
             .chain(self.secrets.certificates.keys())
-            .chain(ensemble.spec.auth.as_ref().map(|auth| &auth.secret_name))
+            .map(String::as_str)
+            .chain(users_secret(ensemble))
             .find_map(|secret| self.unusable_secret(ensemble, secret))
     }
 
@@ -67,9 +68,16 @@ impl Observed {
         ensemble: &Ensemble,
         stage: TransitionStage,
     ) -> Option<(Reason, String)> {
-        // These are the Secrets that the resource names for TLS and authentication, whoever writes them.
-        let needed = secrets::of_user(ensemble, stage);
-        needed.into_iter().find_map(|(_, secret)| self.unusable_secret(ensemble, secret))
+        secrets::needed(ensemble, stage).iter().find_map(|(_, secret)| self.unusable_secret(ensemble, secret))
+    }
+
+    /// Why no member may restart at `stage` yet: it would show a certificate that the running members refuse.
+    pub(crate) fn trust_obstacle(&self, stage: TransitionStage) -> Option<String> {
+        if stage.own_ca != TransitionLevel::Accepted {
+            return None;
+        }
+        let secret = self.secrets.own_ca.untrusted_secret.as_ref()?;
+        Some(format!("members get up to two minutes to trust the CA of Secret {secret}"))
     }
 
     /// Why the new member `id` has to wait for a certificate. A pod reads the Secret at once when it starts, but sees a
@@ -83,10 +91,10 @@ impl Observed {
 
         // With `perMember`, the certificate for clients must also have the name of the member's own Service.
         if ensemble.spec.service.per_member.is_some()
-            && let Some(tls) = client_tls(ensemble)
-            && let Some(certificate) = self.secrets.certificates.get(&tls.secret_name)
+            && let Some(secret) = client_secret(ensemble)
+            && let Some(certificate) = self.secrets.certificates.get(&secret)
         {
-            return certificate.lacks(&tls.secret_name, &member_service(ensemble, id));
+            return certificate.lacks(&secret, &member_service(ensemble, id));
         }
         None
     }
@@ -105,9 +113,9 @@ impl Observed {
 
 /// Whether members verify clients or each other with the `ca.crt` of `secret`.
 fn needs_authority(ensemble: &Ensemble, secret: &str) -> bool {
-    let verifies_clients = client_tls(ensemble)
-        .is_some_and(|tls| tls.secret_name == secret && tls.client_auth != ClientAuth::None);
-    // Members always verify each other. While a user removes TLS between them, they still need the Secret that the resource no
-    // longer names, and `latest_quorum_secret` takes its name from the last status.
-    verifies_clients || secrets::latest_quorum_secret(ensemble) == Some(secret)
+    let verifies_clients = client_tls(ensemble).is_some_and(|tls| {
+        tls.secret_name.as_deref() == Some(secret) && tls.client_auth() != ClientAuth::None
+    });
+    // Members always verify each other.
+    verifies_clients || secrets::named_quorum_secret(ensemble) == Some(secret)
 }

@@ -281,11 +281,10 @@ impl<'a> EnsembleView<'a> {
     /// leader. True if there is no such server. A change of TLS passes through several levels, and only neighbouring ones can
     /// connect. After a long outage, the members may have left TLS in one step, and so be far from an earlier revision.
     fn can_connect(&self, revision: &Revision) -> bool {
-        let own = TransitionStage::of(revision).tls;
+        let own = TransitionStage::of(revision);
         let peers = self.all().filter(|member| self.leader().is_none() || self.counted(member.id));
-        let mut levels =
-            peers.filter_map(MemberView::revision).map(|other| TransitionStage::of(other).tls).peekable();
-        levels.peek().is_none() || levels.any(|level| (own.below()..=own.above()).contains(&level))
+        let mut stages = peers.filter_map(MemberView::revision).map(TransitionStage::of).peekable();
+        stages.peek().is_none() || stages.any(|other| own.connects_with(other))
     }
 
     /// The member called `id`.

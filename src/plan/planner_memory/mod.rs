@@ -52,7 +52,7 @@ pub struct PlannerMemory {
     pub members: BTreeMap<MemberId, MemberMemory>,
     /// The leader that was asked to hand over, and how often.
     pub handover: Option<HandoverStatus>,
-    /// The Secret for TLS between members. They still need it while the spec no longer names it.
+    /// The Secret for TLS between members. They may still need it while the spec no longer names it.
     pub quorum_secret: Option<String>,
     /// The storage classes that the spec named. Only a change of them gives members new volumes.
     pub storage_classes: Option<StorageClassesStatus>,

@@ -22,7 +22,7 @@
 //!
 //! No step is taken under the pause annotation, or while `spec.hibernate` stops all members. The first start of an ensemble
 //! has steps of its own. Steps 2 and 3 also wait while `spec.rollout.paused` is set, while a Secret that members need is
-//! unusable, and while the target does not work ([`TargetFault`]). Finally, [`decide`] drops any restart that would delete data
+//! unusable or not yet trusted, and while the target does not work ([`TargetFault`]). Finally, [`decide`] drops any restart that would delete data
 //! that no quorum of the others has, and reports a wait that is overdue.
 //!
 //! If the target makes members refuse an old kind of session password, step 3 first waits for the longest session timeout. By
@@ -254,6 +254,9 @@ impl<'a> RolloutPlanner<'a> {
         }
         if let Some((reason, why)) = self.secrets_obstacle() {
             return Rollout { blocked_by: Some(reason), ..Rollout::waiting(None, why) };
+        }
+        if let Some(why) = self.observed.trust_obstacle(TransitionStage::of(&self.view.target)) {
+            return Rollout::waiting(None, why);
         }
         if let Some(fault) = self.target_fault() {
             return fault.into();

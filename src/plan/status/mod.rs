@@ -96,6 +96,7 @@ fn figures(context: &ReconcileContext<'_>, decision: &Decision, next: &PlannerMe
         synced: count(view, |member| member.voter && member.health == MemberHealth::Joined),
         selector: selector_text(ensemble.name(), Some(Component::Voter)),
         connection_string: Some(connection_string(context)),
+        ca_certificate: observed.client_ca(ensemble),
         leader: leader.map(|leader| context.pod(leader.my_id)),
         version: versions(view),
         epoch: leader.map(|leader| leader.current_epoch),

@@ -85,7 +85,7 @@ fn requires_authentication(ensemble: &ZkEnsemble) -> bool {
     let by_field = spec.auth.as_ref().is_some_and(|auth| auth.required);
     let by_setting = spec.config.get("enforce.auth.enabled").is_some_and(|value| value == "true");
     let by_certificate =
-        client_tls(ensemble).is_some_and(|tls| !tls.plaintext && tls.client_auth == ClientAuth::Need);
+        client_tls(ensemble).is_some_and(|tls| !tls.plaintext && tls.client_auth() == ClientAuth::Need);
     by_field || by_setting || by_certificate
 }
 

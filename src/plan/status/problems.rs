@@ -15,6 +15,7 @@ use crate::observation::view::{EnsembleView, Leadership, MemberHealth, MemberVie
 use crate::reconcilers::context::ReconcileContext;
 use crate::reconcilers::recovery::VoteWait;
 use crate::reconcilers::{deleted_pvcs, recovery, resync, storage, storage_class};
+use crate::template::secrets::users_secret;
 
 /// The detailed problems of the ensemble, and then those of each member.
 pub(super) fn find(context: &ReconcileContext<'_>) -> Vec<Finding> {
@@ -185,7 +186,7 @@ fn unusable_secret(context: &ReconcileContext<'_>) -> Option<Finding> {
 
 /// The first member that refuses its users. It finds faults that the operator's own check of the Secret does not.
 pub(super) fn refused_users(context: &ReconcileContext<'_>) -> Option<(Reason, String)> {
-    let secret = &context.ensemble.spec.auth.as_ref()?.secret_name;
+    let secret = users_secret(context.ensemble)?;
     let member = context
         .view
         .members

@@ -11,6 +11,7 @@ use zk_text::{Plain, table};
 use super::summary::Severity;
 use super::wording::{age, shortened};
 use super::{kinds, missed, summary};
+use crate::revision::Revision;
 
 /// An operator that does not run, or gets no answers from the API server, cannot say so in the status.
 const OUTDATED: &str = "the operator has not processed the last change: if this stays, check that its pod is ready, and read its log";
@@ -129,7 +130,7 @@ fn row(member: &MemberStatus) -> [String; 11] {
         shown(member.zxid.as_ref()),
         shown(member.lag),
         shown(member.disk.as_ref()),
-        member.revision.clone(),
+        Revision::recorded(&member.revision).hash_text().to_owned(),
         member.restarts.to_string(),
         shown(member.node.as_ref()),
         shortened(&member.state.to_string(), STATE_MAX, "..."),

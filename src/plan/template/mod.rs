@@ -10,15 +10,17 @@
 //! | [`objects`] | Which Kubernetes objects does an ensemble have? |
 //! | `access` | Who may connect to the members? |
 //! | `certificates` | Which certificates does the operator request, and for which host names? |
+//! | `own_ca` | Which certificate does it issue itself? |
 //! | `revision`, `template_hash`, `fnv` | Which changes need a restart? |
 //! | `release`, `server_image` | Which part of the template comes from the version of the operator? |
-//! | `transition` | In which steps is TLS between members, or the secret of session passwords, switched on and off? |
+//! | `transition` | In which steps do TLS between members, its CA and the secret of session passwords change? |
 
 pub(crate) mod access;
 pub(crate) mod certificates;
 pub(crate) mod fnv;
 pub mod objects;
 pub(crate) mod old_servers;
+pub(crate) mod own_ca;
 pub(crate) mod release;
 pub(crate) mod reloaded;
 pub(crate) mod secrets;

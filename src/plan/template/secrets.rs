@@ -3,22 +3,24 @@
 //! Each Secret appears to a member as a directory, and members reload changed certificates and users by themselves. So the name of
 //! a Secret counts for the revision, and its content does not.
 //!
-//! Which Secrets a member needs depends on its stage. That has a level for TLS between members and one for session passwords,
-//! because each is switched on or off in several rollouts: see [`super::transition`].
+//! Which Secrets a member needs depends on its stage. TLS between members, its CA and session passwords each change in several
+//! rollouts: see [`super::transition`].
 
-use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::fmt::Display;
 
-use zk_crd::{ACTS_SUFFIX, AuthSpec, ClientAuth, ClientTlsSpec, Login, OldEnsembleSpec, ZkEnsemble};
+use zk_crd::{
+    ACTS_SUFFIX, AuthSpec, ClientAuth, ClientTlsSpec, Login, OldEnsembleSpec, QuorumTlsSpec, ZkEnsemble,
+};
 
+use super::own_ca::{own_secret_name, uses_own_ca};
 use super::transition::{TransitionLevel, TransitionStage};
 use crate::layout::{SecretPurpose, pod_secret};
 use crate::planner_memory::Ensemble;
 
 /// The files of a Secret of type `kubernetes.io/tls`, as cert-manager writes them.
 pub const CERTIFICATE: &str = "tls.crt";
-const KEY: &str = "tls.key";
+pub const KEY: &str = "tls.key";
 pub const AUTHORITY: &str = "ca.crt";
 /// The login configuration in the Secret of [`SecretPurpose::Auth`].
 pub(crate) const LOGIN: &str = "jaas.conf";
@@ -31,6 +33,24 @@ pub(crate) type Setting = (String, String);
 /// The TLS settings for clients, if the resource has some.
 pub(crate) fn client_tls(ensemble: &ZkEnsemble) -> Option<&ClientTlsSpec> {
     ensemble.spec.tls.as_ref()?.client.as_ref()
+}
+
+/// The TLS settings for members, if the resource has some.
+pub(crate) fn quorum_tls(ensemble: &ZkEnsemble) -> Option<&QuorumTlsSpec> {
+    ensemble.spec.tls.as_ref()?.quorum.as_ref()
+}
+
+/// The Secret with the certificate that members show to clients, if they show one.
+#[must_use]
+pub fn client_secret(ensemble: &ZkEnsemble) -> Option<String> {
+    let named = client_tls(ensemble)?.secret_name.clone();
+    Some(named.unwrap_or_else(|| own_secret_name(ensemble.name())))
+}
+
+/// The Secret with the SASL users.
+#[must_use]
+pub fn users_secret(ensemble: &ZkEnsemble) -> Option<&str> {
+    ensemble.spec.auth.as_ref()?.secret_name.as_deref()
 }
 
 /// The operator's Secret for session passwords. The name of an ensemble has no dot, so this name cannot be that of the
@@ -49,31 +69,18 @@ pub(crate) const fn session_key(level: TransitionLevel) -> &'static str {
     }
 }
 
-/// The Secrets that members at `stage` need: those of the user, and the operator's own for session passwords.
-pub(crate) fn needed(ensemble: &Ensemble, stage: TransitionStage) -> Vec<(SecretPurpose, Cow<'_, str>)> {
-    let mut secrets = Vec::new();
-    for (purpose, secret) in of_user(ensemble, stage) {
-        secrets.push((purpose, Cow::Borrowed(secret)));
-    }
-    if stage.sessions > TransitionLevel::Off {
-        secrets.push((SecretPurpose::Sessions, Cow::Owned(session_secret_name(ensemble.name()))));
-    }
-    secrets
-}
-
-/// The Secrets that members at `stage` need, and that the user has named.
-pub(crate) fn of_user(ensemble: &Ensemble, stage: TransitionStage) -> Vec<(SecretPurpose, &str)> {
-    let mut secrets = Vec::new();
-    if let Some(client) = client_tls(ensemble) {
-        secrets.push((SecretPurpose::Client, client.secret_name.as_str()));
-    }
-    if let Some(secret) = quorum_secret(ensemble, stage) {
-        secrets.push((SecretPurpose::Quorum, secret));
-    }
-    if let Some(auth) = &ensemble.spec.auth {
-        secrets.push((SecretPurpose::Auth, auth.secret_name.as_str()));
-    }
-    secrets
+/// The Secrets that members at `stage` need.
+pub(crate) fn needed(ensemble: &Ensemble, stage: TransitionStage) -> Vec<(SecretPurpose, String)> {
+    let second_ca = (stage.own_ca == TransitionLevel::Accepted).then(|| own_secret_name(ensemble.name()));
+    let sessions = (stage.sessions > TransitionLevel::Off).then(|| session_secret_name(ensemble.name()));
+    let secrets = [
+        (SecretPurpose::Client, client_secret(ensemble)),
+        (SecretPurpose::Quorum, quorum_secret(ensemble, stage)),
+        (SecretPurpose::BothAuthorities, second_ca),
+        (SecretPurpose::Auth, users_secret(ensemble).map(str::to_owned)),
+        (SecretPurpose::Sessions, sessions),
+    ];
+    secrets.into_iter().filter_map(|(purpose, secret)| Some((purpose, secret?))).collect()
 }
 
 /// The Secrets that members need while they observe the old ensemble of a migration.
@@ -93,7 +100,8 @@ pub(crate) fn for_migration(ensemble: &ZkEnsemble) -> Vec<(SecretPurpose, &str)>
 /// The settings with which pods connect to the old ensemble.
 pub(crate) fn migration_settings(old: &OldEnsembleSpec) -> Vec<Setting> {
     let mut settings = if old.tls.is_some() {
-        quorum_tls_settings(TransitionLevel::Required, &pod_secret(SecretPurpose::OldTls))
+        let directory = pod_secret(SecretPurpose::OldTls);
+        quorum_tls_settings(TransitionLevel::Required, &directory, &directory)
     } else {
         vec![setting("sslQuorum", false), setting("portUnification", false)]
     };
@@ -111,20 +119,36 @@ pub(crate) fn migration_settings(old: &OldEnsembleSpec) -> Vec<Setting> {
 }
 
 /// The Secret with the certificate for other members and for the admin port, if members have it at `stage`.
-pub(crate) fn quorum_secret(ensemble: &Ensemble, stage: TransitionStage) -> Option<&str> {
+pub(crate) fn quorum_secret(ensemble: &Ensemble, stage: TransitionStage) -> Option<String> {
     if stage.tls == TransitionLevel::Off {
         return None;
     }
-    latest_quorum_secret(ensemble)
+    let named = named_quorum_secret(ensemble).filter(|_| stage.shows_named_certificate());
+    Some(named.map_or_else(|| own_secret_name(ensemble.name()), str::to_owned))
 }
 
-/// The Secret for TLS between members, whatever the stage. While TLS is being removed, the resource no longer names the Secret,
-/// but members still need it. Then the name comes from the last status.
-pub(crate) fn latest_quorum_secret(ensemble: &Ensemble) -> Option<&str> {
-    match ensemble.spec.tls.as_ref().and_then(|tls| tls.quorum.as_ref()) {
-        Some(quorum) => Some(&quorum.secret_name),
-        None => recorded_quorum_secret(ensemble),
+/// The Secret with the CAs that verify all members, while members have `stage` or a neighbouring one.
+pub(crate) fn quorum_authority_secret(ensemble: &Ensemble, stage: TransitionStage) -> Option<String> {
+    if stage.own_ca > TransitionLevel::Off {
+        return Some(own_secret_name(ensemble.name()));
     }
+    quorum_secret(ensemble, stage)
+}
+
+/// `spec.tls.quorum.secretName`.
+pub(crate) fn quorum_secret_of_spec(ensemble: &ZkEnsemble) -> Option<&str> {
+    quorum_tls(ensemble)?.secret_name.as_deref()
+}
+
+/// The user's Secret for TLS between members, whatever the stage. While members leave it, the resource no longer names it, but they
+/// still need it. Then the name comes from the last status.
+pub(crate) fn named_quorum_secret(ensemble: &Ensemble) -> Option<&str> {
+    quorum_secret_of_spec(ensemble).or_else(|| recorded_secret_of_user(ensemble))
+}
+
+/// The [recorded Secret](recorded_quorum_secret), unless it is the operator's.
+pub(crate) fn recorded_secret_of_user(ensemble: &Ensemble) -> Option<&str> {
+    recorded_quorum_secret(ensemble).filter(|secret| !secret.ends_with(ACTS_SUFFIX))
 }
 
 /// The Secret for TLS between members that the last status names.
@@ -132,19 +156,22 @@ pub(crate) fn recorded_quorum_secret(ensemble: &Ensemble) -> Option<&str> {
     ensemble.memory.quorum_secret.as_deref()
 }
 
-/// The user's Secrets that members need now, or will need on the way to what the resource asks for. A pod does not start while
-/// one of its Secrets is missing.
+/// The Secrets with certificates or users that members need now, or will need on the way to what the resource asks for. A pod does
+/// not start while one of its Secrets is missing.
 #[must_use]
-pub fn secrets_of(ensemble: &Ensemble) -> BTreeSet<&str> {
-    let mut secrets = of_user(ensemble, TransitionStage::tls(TransitionLevel::Required));
+pub fn secrets_of(ensemble: &Ensemble) -> BTreeSet<String> {
+    let mut names = BTreeSet::from_iter(client_secret(ensemble));
+    names.extend(uses_own_ca(ensemble).then(|| own_secret_name(ensemble.name())));
+
+    // After the user has named another Secret, members that have yet to restart still need the recorded one.
+    let of_user =
+        [quorum_secret_of_spec(ensemble), recorded_secret_of_user(ensemble), users_secret(ensemble)];
+    names.extend(of_user.into_iter().flatten().map(str::to_owned));
+
     // The user may delete the Secrets of a migration once the members are an ensemble of their own.
     if !ensemble.has_begun() {
-        secrets.extend(for_migration(ensemble));
+        names.extend(for_migration(ensemble).into_iter().map(|(_, name)| name.to_owned()));
     }
-
-    let mut names: BTreeSet<&str> = secrets.into_iter().map(|(_, name)| name).collect();
-    // After the user has named another Secret, members that have yet to restart still need the recorded one.
-    names.extend(recorded_quorum_secret(ensemble));
     names
 }
 
@@ -173,7 +200,14 @@ pub(crate) fn settings(
                     settings.extend(client_tls_settings(tls, &directory));
                 }
             }
-            SecretPurpose::Quorum => settings.extend(quorum_tls_settings(stage.tls, &directory)),
+            SecretPurpose::Quorum => {
+                let authorities = if stage.own_ca == TransitionLevel::Accepted {
+                    directory_of(SecretPurpose::BothAuthorities, &own_secret_name(ensemble.name()))
+                } else {
+                    directory.clone()
+                };
+                settings.extend(quorum_tls_settings(stage.tls, &directory, &authorities));
+            }
             SecretPurpose::Sessions => {
                 let file = session_key(stage.sessions);
                 settings.push(setting("sessionSecretFile", format!("{directory}/{file}")));
@@ -183,9 +217,15 @@ pub(crate) fn settings(
                     settings.extend(sasl_settings(auth, &directory));
                 }
             }
-            // See `migration_settings`.
-            SecretPurpose::OldTls | SecretPurpose::OldAuth => {}
+            // The first has its setting with `Quorum`. For the others, see `migration_settings`.
+            SecretPurpose::BothAuthorities | SecretPurpose::OldTls | SecretPurpose::OldAuth => {}
         }
+    }
+
+    if let Some(auth) = &ensemble.spec.auth
+        && auth.secret_name.is_none()
+    {
+        settings.extend(required_schemes(auth));
     }
     settings
 }
@@ -193,7 +233,7 @@ pub(crate) fn settings(
 fn client_tls_settings(tls: &ClientTlsSpec, directory: &str) -> Vec<Setting> {
     // Clients that read the ensemble's configuration find only the plain port in it, so that port has to accept TLS too.
     let plain_port_mode = if tls.plaintext { "client.portUnification" } else { "client.forceTls" };
-    let client_auth = match tls.client_auth {
+    let client_auth = match tls.client_auth() {
         ClientAuth::Need => "need",
         ClientAuth::Want => "want",
         ClientAuth::None => "none",
@@ -204,12 +244,12 @@ fn client_tls_settings(tls: &ClientTlsSpec, directory: &str) -> Vec<Setting> {
         setting("ssl.clientAuth", client_auth),
     ];
 
-    let verifies_clients = tls.client_auth != ClientAuth::None;
-    settings.extend(key_store_settings("ssl.", directory, verifies_clients));
+    let verifies_clients = tls.client_auth() != ClientAuth::None;
+    settings.extend(key_store_settings("ssl.", directory, verifies_clients.then_some(directory)));
     settings
 }
 
-fn quorum_tls_settings(level: TransitionLevel, directory: &str) -> Vec<Setting> {
+fn quorum_tls_settings(level: TransitionLevel, directory: &str, authorities: &str) -> Vec<Setting> {
     let dials_with_tls = level >= TransitionLevel::Preferred;
     let accepts_plain_text = level < TransitionLevel::Required;
     let mut settings = vec![
@@ -219,22 +259,23 @@ fn quorum_tls_settings(level: TransitionLevel, directory: &str) -> Vec<Setting> 
         // A certificate of the same authority does not by itself make a server a member.
         setting("ssl.quorum.hostnameVerification", true),
     ];
-    settings.extend(key_store_settings("ssl.quorum.", directory, true));
+    settings.extend(key_store_settings("ssl.quorum.", directory, Some(authorities)));
     settings
 }
 
-/// The settings that name the PEM files in `directory`. Only a port that verifies the other side needs a trust store.
-fn key_store_settings(prefix: &str, directory: &str, has_trust_store: bool) -> Vec<Setting> {
+/// The settings that name the PEM files in `directory`. Only a port that verifies the other side needs `authorities`, the directory with
+/// its trust store.
+fn key_store_settings(prefix: &str, directory: &str, authorities: Option<&str>) -> Vec<Setting> {
     let mut settings = vec![
         setting(format!("{prefix}keyStore.location"), format!("{directory}/{CERTIFICATE}")),
         setting(format!("{prefix}keyStore.keyLocation"), format!("{directory}/{KEY}")),
     ];
-    if has_trust_store {
-        settings.push(setting(format!("{prefix}trustStore.location"), format!("{directory}/{AUTHORITY}")));
+    if let Some(authorities) = authorities {
+        settings.push(setting(format!("{prefix}trustStore.location"), format!("{authorities}/{AUTHORITY}")));
     }
 
     settings.push(setting(format!("{prefix}keyStore.type"), "PEM"));
-    if has_trust_store {
+    if authorities.is_some() {
         settings.push(setting(format!("{prefix}trustStore.type"), "PEM"));
     }
     settings
@@ -253,17 +294,19 @@ fn sasl_settings(auth: &AuthSpec, directory: &str) -> Vec<Setting> {
 
     // `sessionRequireClientSASLAuth` admits only SASL. `enforce.auth` takes a list of schemes, of which a client needs one.
     if accepts_other_logins {
-        let mut schemes = vec!["sasl"];
-        if auth.also_accept.contains(&Login::ZkNode) {
-            schemes.push("chroot");
-        }
-        if auth.also_accept.contains(&Login::Certificate) {
-            schemes.push("x509");
-        }
-        settings.push(setting("enforce.auth.enabled", true));
-        settings.push(setting("enforce.auth.schemes", schemes.join(",")));
+        settings.extend(required_schemes(auth));
     }
     settings
+}
+
+fn required_schemes(auth: &AuthSpec) -> [Setting; 2] {
+    let schemes = [
+        auth.secret_name.is_some().then_some("sasl"),
+        auth.accepts(Login::ZkNode).then_some("chroot"),
+        auth.accepts(Login::Certificate).then_some("x509"),
+    ];
+    let schemes: Vec<&str> = schemes.into_iter().flatten().collect();
+    [setting("enforce.auth.enabled", true), setting("enforce.auth.schemes", schemes.join(","))]
 }
 
 fn setting(key: impl Into<String>, value: impl Display) -> Setting {

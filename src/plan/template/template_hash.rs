@@ -7,7 +7,7 @@
 //!
 //! - The resource, with its memory.
 //! - A [`Release`], which stands for what one version of the operator adds to each template.
-//! - A [`TransitionStage`], which says how far a switch of TLS between members, or of session passwords, has come.
+//! - A [`TransitionStage`], which says how far a switch of TLS between members, of its CA or of session passwords has come.
 
 use std::collections::BTreeMap;
 

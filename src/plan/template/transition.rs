@@ -1,5 +1,5 @@
-//! The steps in which a running ensemble switches one of two features on or off: TLS between members, and session passwords that
-//! derive from a secret.
+//! The steps in which a running ensemble switches a feature on or off: TLS between members, the operator's CA in place of a user's,
+//! and session passwords that derive from a secret.
 //!
 //! Members must be compatible at every moment of a rolling restart. So first every member accepts the new form, then every member
 //! uses it, and then every member refuses the old one. Each of these steps is a *level*, and only neighbouring levels are
@@ -11,10 +11,12 @@
 
 use zk_crd::ZkEnsemble;
 
+use super::secrets::quorum_tls;
 use crate::revision::Revision;
 
-/// The names of the two features in a revision.
+/// The names of the features in a revision. No hash begins like one of them.
 const TLS: &str = "tls";
+const OWN_CA: &str = "own";
 const SESSIONS: &str = "s";
 
 /// How far a member has moved from the old form to the new one.
@@ -43,6 +45,11 @@ impl TransitionLevel {
     /// The next lower level. The lowest stays as it is.
     pub(crate) fn below(self) -> Self {
         Self::ALL.into_iter().rfind(|level| *level < self).unwrap_or(self)
+    }
+
+    /// Whether members at the two levels can run together.
+    pub(crate) fn is_near(self, other: Self) -> bool {
+        (self.below()..=self.above()).contains(&other)
     }
 
     /// What this level of `feature` adds to a revision, such as `-tls2`. `Off` has no suffix, so a new feature changes no existing
@@ -74,43 +81,78 @@ impl TransitionLevel {
 pub struct TransitionStage {
     /// TLS between members.
     pub tls: TransitionLevel,
+    /// The operator's CA for that TLS, and `Off` without TLS. The old form is the user's Secret. At `Accepted`, a member shows the user's
+    /// certificate and trusts both CAs. [`Self::OWN_CA`] is the last level, because the operator then only has to take the user's CA out
+    /// of its own Secret, which needs no restart.
+    pub own_ca: TransitionLevel,
     /// Session passwords from a secret.
     pub sessions: TransitionLevel,
 }
 
 impl TransitionStage {
-    /// Every combination.
+    /// The level of `own_ca` at which members show the operator's certificate.
+    pub const OWN_CA: TransitionLevel = TransitionLevel::Preferred;
+
+    /// Every possible combination.
     pub fn all() -> impl Iterator<Item = Self> {
-        TransitionLevel::ALL
-            .into_iter()
-            .flat_map(|tls| TransitionLevel::ALL.map(|sessions| Self { tls, sessions }))
+        let mut stages = Vec::new();
+        for tls in TransitionLevel::ALL {
+            let highest = if tls == TransitionLevel::Off { TransitionLevel::Off } else { Self::OWN_CA };
+            for own_ca in TransitionLevel::ALL.into_iter().filter(|level| *level <= highest) {
+                stages.extend(TransitionLevel::ALL.map(|sessions| Self { tls, own_ca, sessions }));
+            }
+        }
+        stages.into_iter()
     }
 
-    /// The stage with only TLS.
+    /// The stage with only TLS, by the user's Secret.
     #[must_use]
     pub const fn tls(tls: TransitionLevel) -> Self {
-        Self { tls, sessions: TransitionLevel::Off }
+        Self { tls, own_ca: TransitionLevel::Off, sessions: TransitionLevel::Off }
     }
 
     /// The last stage, which the resource asks for.
     #[must_use]
     pub fn wanted(ensemble: &ZkEnsemble) -> Self {
-        let wants_tls = ensemble.spec.tls.as_ref().is_some_and(|tls| tls.quorum.is_some());
+        let quorum = quorum_tls(ensemble);
+        let wants_tls = quorum.and_then(|quorum| quorum.enabled) != Some(false);
+        let names_secret = quorum.is_some_and(|quorum| quorum.secret_name.is_some());
         Self {
             tls: TransitionLevel::last(wants_tls),
+            own_ca: if wants_tls && !names_secret { Self::OWN_CA } else { TransitionLevel::Off },
             sessions: TransitionLevel::last(ensemble.spec.secret_session_passwords),
         }
     }
 
+    /// The level of `own_ca`, if the member has a certificate at all.
+    pub(crate) fn certificate_level(self) -> Option<TransitionLevel> {
+        (self.tls > TransitionLevel::Off).then_some(self.own_ca)
+    }
+
+    /// Whether the member shows the certificate of a user's Secret.
+    pub(crate) fn shows_named_certificate(self) -> bool {
+        self.certificate_level().is_some_and(|level| level < Self::OWN_CA)
+    }
+
+    /// Whether members at the two stages can connect to each other.
+    pub(crate) fn connects_with(self, other: Self) -> bool {
+        let certificates = self.certificate_level().zip(other.certificate_level());
+        self.tls.is_near(other.tls) && certificates.is_none_or(|(one, other)| one.is_near(other))
+    }
+
     /// The suffix of this stage's revisions.
     pub(crate) fn suffix(self) -> String {
-        self.sessions.suffix(SESSIONS) + &self.tls.suffix(TLS)
+        self.sessions.suffix(SESSIONS) + &self.own_ca.suffix(OWN_CA) + &self.tls.suffix(TLS)
     }
 
     /// The stage of a revision.
     #[must_use]
     pub fn of(revision: &Revision) -> Self {
-        Self { tls: TransitionLevel::of(revision, TLS), sessions: TransitionLevel::of(revision, SESSIONS) }
+        Self {
+            tls: TransitionLevel::of(revision, TLS),
+            own_ca: TransitionLevel::of(revision, OWN_CA),
+            sessions: TransitionLevel::of(revision, SESSIONS),
+        }
     }
 }
 

@@ -21,8 +21,8 @@ use super::reloaded::Reloaded;
 use super::secrets::{self, client_tls};
 use super::transition::TransitionStage;
 use crate::layout::{
-    ACTS_DIR, Address, LOG_VOLUME_DIR, Layout, POD_ADMIN_PORT, POD_DATA_DIR, POD_SECURE_PORT, TOKEN_KEY,
-    pod_secret,
+    ACTS_DIR, ADMINISTRATOR_DIR, Address, LOG_VOLUME_DIR, Layout, PASSWORD_KEY, POD_ADMIN_PORT, POD_DATA_DIR,
+    POD_SECURE_PORT, TOKEN_KEY, pod_secret,
 };
 use crate::membership::{MemberId, Membership};
 use crate::planner_memory::Ensemble;
@@ -192,6 +192,11 @@ pub(crate) fn pod_settings(ensemble: &Ensemble, stage: TransitionStage, director
     }
     set(&mut text, "admin.serverPort", POD_ADMIN_PORT);
     set(&mut text, "admin.actsTokenFile", format!("{ACTS_DIR}/{TOKEN_KEY}"));
+    set(
+        &mut text,
+        "DigestAuthenticationProvider.superPasswordFile",
+        format!("{ADMINISTRATOR_DIR}/{PASSWORD_KEY}"),
+    );
 
     // In a migration, the members first observe the servers of another ensemble.
     for (key, value) in old_servers::settings(ensemble) {
@@ -227,7 +232,7 @@ mod tests {
         let ensemble: ZkEnsemble = zk_crd::strict::sample(&text).expect("an ensemble");
         pod_settings(
             &Ensemble::from(&ensemble),
-            TransitionStage::default(),
+            TransitionStage::wanted(&ensemble),
             crate::template::objects::CONFIG_DIR,
         )
     }

@@ -62,7 +62,7 @@ fn the_status_of_each_incident_is_as_it_was_read() {
         let mut shown = text(&fake.ensemble, &[], fake.now + later);
         for member in fake.members.values() {
             shown = shown.replace(
-                member.revision.as_str(),
+                member.revision.hash_text(),
                 if member.revision == fake.target { "0123456789" } else { "abcdefabcd" },
             );
         }

@@ -1,10 +1,17 @@
-//! A running ensemble moves from plain connections between its members to TLS, and back. At every tick, `fake` asserts that the
+//! A running ensemble moves from plain connections between its members to TLS, and back, and from one CA to another. At every tick, `fake` asserts that the
 //! members can connect to one another while the ensemble has a leader.
 
 use zk_crd::{ConditionType, Phase};
 use zk_plan::{Ensemble, MemberId, Revision, TransitionLevel, TransitionStage};
 
-use crate::fake::{Fake, Quality, ensemble, quorum_tls};
+use crate::fake::{Fake, Quality, ensemble, no_tls, quorum_tls};
+
+/// Three voters without TLS.
+fn plain(observers: i32) -> Fake {
+    let mut zoo = ensemble(3, observers);
+    zoo.spec.tls = Some(no_tls());
+    Fake::settled(zoo)
+}
 
 /// Lets the ensemble go on until all is as asked for, and answers the steps that members were brought to on the way.
 fn arrive(fake: &mut Fake) -> Vec<TransitionLevel> {
@@ -28,7 +35,7 @@ fn arrive(fake: &mut Fake) -> Vec<TransitionLevel> {
 
 #[test]
 fn members_come_to_tls_and_back_in_three_rolling_restarts_each() {
-    let mut fake = Fake::settled(ensemble(3, 1));
+    let mut fake = plain(1);
     let before = Revision::of(&Ensemble::from(&fake.ensemble));
     fake.spec().tls = Some(quorum_tls("zoo-tls"));
     assert_eq!(arrive(&mut fake), TransitionLevel::ALL[1..]);
@@ -42,7 +49,7 @@ fn members_come_to_tls_and_back_in_three_rolling_restarts_each() {
     assert_eq!(remembered(&fake).as_deref(), Some("zoo-tls"));
 
     // Nothing names the Secret any more, and members need it to the last step.
-    fake.spec().tls = None;
+    fake.spec().tls = Some(no_tls());
     let planned = fake.pass();
     let settings = planned.objects.zoo_cfg(&Ensemble::from(&fake.ensemble), MemberId(1));
     assert!(settings.contains("\nssl.quorum.keyStore.location=/secrets/zoo-tls/tls.crt\n"), "{settings}");
@@ -57,7 +64,6 @@ fn members_come_to_tls_and_back_in_three_rolling_restarts_each() {
 #[test]
 fn a_new_ensemble_begins_with_tls() {
     let mut fake = Fake::new(ensemble(3, 0));
-    fake.spec().tls = Some(quorum_tls("zoo-tls"));
     fake.run(60);
     assert!(fake.done(), "{}", fake.picture());
     assert_eq!(
@@ -68,20 +74,20 @@ fn a_new_ensemble_begins_with_tls() {
 
 #[test]
 fn an_edit_that_is_undone_halfway_leads_back_from_there() {
-    let mut fake = Fake::settled(ensemble(3, 0));
+    let mut fake = plain(0);
     fake.spec().tls = Some(quorum_tls("zoo-tls"));
     while TransitionStage::of(&fake.target).tls != TransitionLevel::Preferred || fake.restarted().len() < 5 {
         fake.pass();
         fake.tick();
     }
-    fake.spec().tls = None;
+    fake.spec().tls = Some(no_tls());
     assert_eq!(arrive(&mut fake), [TransitionLevel::Accepted, TransitionLevel::Off]);
 }
 
 /// An untrusted certificate takes one member out, and no further one.
 #[test]
 fn a_certificate_of_no_use_stops_the_way_at_the_first_member() {
-    let mut fake = Fake::settled(ensemble(3, 0));
+    let mut fake = plain(0);
     fake.spec().tls = Some(quorum_tls("zoo-tls"));
     let dials =
         Revision::at(&Ensemble::from(&fake.ensemble), TransitionStage::tls(TransitionLevel::Preferred));
@@ -126,7 +132,7 @@ fn no_member_is_restarted_for_a_secret_that_does_not_exist() {
 
 /// An ensemble whose members speak TLS with each other by the Secret `a`.
 fn protected() -> Fake {
-    let mut fake = Fake::settled(ensemble(3, 0));
+    let mut fake = plain(0);
     fake.spec().tls = Some(quorum_tls("a"));
     arrive(&mut fake);
     fake
@@ -138,7 +144,7 @@ fn no_member_is_restarted_on_the_way_back_without_the_secret_it_still_needs() {
     let mut fake = protected();
     let before = fake.restarted();
     fake.missing_secrets = vec!["a".to_owned()];
-    fake.spec().tls = None;
+    fake.spec().tls = Some(no_tls());
     let planned = fake.run(30);
     assert_eq!(fake.restarted(), before);
     assert!(planned.summary.contains("there is no Secret a"), "{}", planned.summary);
@@ -164,7 +170,7 @@ fn a_secret_that_no_member_took_part_with_is_not_the_way_back() {
         fake.quality.insert(Revision::of(&Ensemble::from(&fake.ensemble)), Quality::Loner);
         fake.run(40);
         assert_eq!(fake.synced(), if missing { 3 } else { 2 });
-        fake.spec().tls = None;
+        fake.spec().tls = Some(no_tls());
         let settings = fake.pass().objects.zoo_cfg(&Ensemble::from(&fake.ensemble), MemberId(1));
         assert!(settings.contains("\nssl.quorum.keyStore.location=/secrets/a/tls.crt\n"), "{settings}");
         assert_eq!(
@@ -189,7 +195,7 @@ fn who_takes_tls_out_rescues_an_ensemble_that_it_broke() {
     }
     fake.run(60);
     assert_eq!(fake.synced(), 0, "{}", fake.picture());
-    fake.spec().tls = None;
+    fake.spec().tls = Some(no_tls());
     fake.run(200);
     assert!(fake.done(), "{}", fake.picture());
 }
@@ -217,7 +223,7 @@ fn rescued(observers: i32) -> Fake {
     fake.quality.insert(broken.clone(), Quality::Loner);
     fake.crash(MemberId(1), 1);
     fake.run(40);
-    fake.spec().tls = None;
+    fake.spec().tls = Some(no_tls());
     fake.quality.insert(Revision::of(&Ensemble::from(&fake.ensemble)), Quality::BadSidecar);
     fake.run_until(|fake| fake.leader.is_some());
     let completed = fake.run(2).status.rollout.last_completed;
@@ -274,7 +280,7 @@ fn a_lost_observer_does_not_change_the_stage_while_the_only_voter_restarts() {
 /// Fault: the last completed template was two stages back, so the others went on and left a member that was down behind.
 #[test]
 fn an_old_completed_template_lets_no_stage_leave_a_member_behind() {
-    let mut fake = Fake::settled(ensemble(3, 1));
+    let mut fake = plain(1);
     let plain = fake.revision().to_string();
     fake.spec().tls = Some(quorum_tls("a"));
     fake.run_until(|fake| level(fake, 101) == TransitionLevel::Accepted);
@@ -312,4 +318,76 @@ fn invalid_users_are_named_and_no_member_restarts_with_them() {
         zk_plan::users::fault(|_| Some(&b"Server { A required user_a=\"${of.member}\"; };"[..]));
     fake.run(200);
     assert_eq!(fake.restarted().len(), 3);
+}
+
+/// The lines of the members' `zoo.cfg` that name the certificate and the trusted CAs.
+fn stores(fake: &mut Fake) -> [String; 2] {
+    let settings = fake.pass().objects.zoo_cfg(&Ensemble::from(&fake.ensemble), MemberId(1));
+    ["ssl.quorum.keyStore.location=", "ssl.quorum.trustStore.location="]
+        .map(|key| settings.lines().find_map(|line| line.strip_prefix(key)).expect(key).to_owned())
+}
+
+#[test]
+fn members_change_to_the_ca_of_a_user_and_back_in_two_rolling_restarts_each() {
+    let mut fake = Fake::settled(ensemble(3, 0));
+    let own = stores(&mut fake);
+    assert_eq!(own, ["/zoo/zoo.tls-acts/tls.crt", "/zoo/zoo.tls-acts/ca.crt"]);
+
+    fake.spec().tls = Some(quorum_tls("a"));
+    fake.untrusted_secret = Some("a".to_owned());
+    let planned = fake.run(30);
+    assert!(
+        fake.restarted().is_empty() && planned.summary.contains("trust the CA of Secret a"),
+        "{}",
+        planned.summary
+    );
+
+    fake.untrusted_secret = None;
+    assert_eq!(stores(&mut fake), ["/secrets/a/tls.crt", "/zoo/zoo.tls-acts/ca.crt"]);
+    assert_eq!(arrive(&mut fake), [TransitionLevel::Required], "no member accepts plain text on the way");
+    assert_eq!(
+        (stores(&mut fake), fake.restarted().len()),
+        (["/secrets/a/tls.crt", "/secrets/a/ca.crt"].map(String::from), 6)
+    );
+
+    fake.spec().tls = None;
+    assert_eq!(stores(&mut fake), ["/secrets/a/tls.crt", "/zoo/zoo.tls-acts/ca.crt"]);
+    assert_eq!(arrive(&mut fake), [TransitionLevel::Required]);
+    fake.missing_secrets = vec!["a".to_owned()];
+    fake.run(2);
+    assert_eq!((stores(&mut fake), fake.restarted().len()), (own, 12));
+    assert!(!fake.pass().status.is_true(ConditionType::Degraded), "the user's Secret may go");
+}
+
+#[test]
+fn a_useless_certificate_of_a_user_costs_one_member_until_its_name_is_removed() {
+    let mut fake = Fake::settled(ensemble(3, 0));
+    fake.spec().tls = Some(quorum_tls("a"));
+    let both =
+        TransitionStage { own_ca: TransitionLevel::Accepted, ..TransitionStage::wanted(&fake.ensemble) };
+    fake.quality.insert(Revision::at(&Ensemble::from(&fake.ensemble), both), Quality::Loner);
+    fake.run(100);
+    assert_eq!((fake.restarted().len(), fake.synced()), (1, 2));
+
+    fake.spec().tls = None;
+    arrive(&mut fake);
+    assert_eq!(fake.restarted().len(), 2);
+}
+
+#[test]
+fn removing_an_expired_certificate_ends_the_outage_with_the_operators() {
+    let mut fake = protected();
+    fake.quality.insert(fake.revision(), Quality::Loner);
+    for id in [1, 2, 3] {
+        fake.crash(MemberId(id), 1);
+    }
+    fake.run(60);
+    assert_eq!(fake.synced(), 0, "{}", fake.picture());
+
+    fake.spec().tls = None;
+    let both =
+        TransitionStage { own_ca: TransitionLevel::Accepted, ..TransitionStage::wanted(&fake.ensemble) };
+    fake.quality.insert(Revision::at(&Ensemble::from(&fake.ensemble), both), Quality::Loner);
+    fake.run(200);
+    assert!(fake.done(), "{}", fake.picture());
 }

@@ -10,10 +10,13 @@ use crate::fake::{Fake, Quality, ensemble};
 
 /// An ensemble whose members run the template of an earlier operator.
 fn earlier() -> (Fake, Revision) {
+    earlier_at(TransitionStage::wanted(&ensemble(3, 1)))
+}
+
+fn earlier_at(stage: TransitionStage) -> (Fake, Revision) {
     let mut fake = Fake::settled(ensemble(3, 1));
     let release = Release::recorded("0.4.9-0123456789");
-    let old =
-        Revision::by(&release, &Ensemble::from(&fake.ensemble), TransitionStage::tls(TransitionLevel::Off));
+    let old = Revision::by(&release, &Ensemble::from(&fake.ensemble), stage);
     fake.members.values_mut().for_each(|member| member.revision = old.clone());
     fake.joined.insert(old.clone());
     fake.target = old.clone();
@@ -65,6 +68,33 @@ fn an_ensemble_whose_turn_it_is_gets_the_new_template_member_by_member() {
 }
 
 #[test]
+fn default_tls_waits_like_any_upgrade_and_then_keeps_its_turn_for_three_restarts() {
+    for delay in [after_other(), Some(UpgradeDelay::Pinned)] {
+        let (mut fake, old) = earlier_at(TransitionStage::default());
+        fake.upgrade_delay = delay;
+        let planned = fake.run(40);
+        assert_eq!((&fake.log, &planned.objects.revision), (&Vec::new(), &old));
+        assert!(
+            planned.status.is_true(ConditionType::Ready)
+                && planned.status.open.contains(&"members without TLS".to_owned())
+        );
+        let observed = fake.observe();
+        assert_eq!(upgrade(&Ensemble::from(&fake.ensemble), &observed), Upgrade::Due);
+
+        fake.upgrade_delay = None;
+        let mut levels = Vec::new();
+        while !fake.pass().status.is_true(ConditionType::Ready) {
+            assert!(was_upgrading(&Ensemble::from(&fake.ensemble)), "{}", fake.picture());
+            levels.push(TransitionStage::of(&fake.target).tls);
+            assert!(levels.len() < 600, "{}", fake.picture());
+            fake.tick();
+        }
+        levels.dedup();
+        assert_eq!((levels, fake.restarted().len()), (TransitionLevel::ALL[1..].to_vec(), 3 * 4));
+    }
+}
+
+#[test]
 fn a_change_of_the_resource_waits_for_no_other_ensemble() {
     let (mut fake, _) = earlier();
     fake.upgrade_delay = after_other();
@@ -88,7 +118,7 @@ fn the_revisions_of_0_4_0_stay_the_same() {
             "apiVersion: zkensemble.dev/v1alpha1\nkind: ZkEnsemble\nmetadata: {{ name: zoo }}\nspec: {{ {spec} }}"
         );
         let ensemble = strict::read(&text).expect("an ensemble");
-        let stage = TransitionStage::wanted(&ensemble);
+        let stage = TransitionStage::of(&Revision::recorded(revision));
         assert_eq!(Revision::by(&release, &Ensemble::from(&ensemble), stage).as_str(), revision, "{spec}");
     }
 }

@@ -11,7 +11,7 @@ use zk_plan::{Ensemble, History, MemberId, Membership, Revision, Volume};
 
 use crate::beginnings::{begin, new_ensemble};
 use crate::careless;
-use crate::fake::{Fake, FakeMember, Quality, REFUSED, quorum_tls};
+use crate::fake::{Fake, FakeMember, Quality, REFUSED, no_tls, quorum_tls};
 use crate::neighbours::Neighbours;
 use crate::progress::repair_by_status;
 use crate::random::Random;
@@ -168,7 +168,11 @@ fn edit(fake: &mut Fake, random: &mut Random) {
         *rule = random.one_in(2).then(|| Revision::of(&Ensemble::from(&fake.ensemble))).into_iter().collect();
     }
     if random.one_in(80) {
-        fake.spec().tls = random.pick(&[None, Some("a"), Some("b")]).map(quorum_tls);
+        fake.spec().tls = match random.pick(&["default", "off", "a", "b"]) {
+            "default" => None,
+            "off" => Some(no_tls()),
+            secret => Some(quorum_tls(secret)),
+        };
     }
     if random.one_in(120) {
         fake.spec().secret_session_passwords ^= true;

@@ -82,6 +82,11 @@ fn further_logins_are_refused_where_another_setting_defeats_them() {
         case("Certificate", true, tls("Want"), true),
         case("Certificate", true, tls("None"), false),
         case("Certificate", true, json!({}), false),
+        case("Certificate", true, json!({ "tls": { "client": { "secretName": "b" } } }), true),
+        case("Certificate", true, json!({ "tls": { "client": {} } }), false),
+        (with(json!({ "auth": { "required": true } })), true),
+        (with(json!({ "auth": {} })), false),
+        (with(json!({ "auth": { "required": true }, "config": { "enforce.auth.schemes": "ip" } })), false),
     ]);
 }
 
@@ -92,6 +97,12 @@ fn tls_needs_a_side_and_one_issuer_for_each_secret() {
         (tls(json!({ "client": { "secretName": "a" }, "quorum": { "secretName": "a.b" } })), true),
         (tls(json!({ "client": { "secretName": "a", "clientAuth": "None", "plaintext": false } })), true),
         (tls(json!({})), false),
+        (tls(json!({ "client": {}, "quorum": {} })), true),
+        (tls(json!({ "quorum": { "enabled": false } })), true),
+        (tls(json!({ "client": { "clientAuth": "None", "dnsNames": ["b"], "ipAddresses": ["::1"] } })), true),
+        (tls(json!({ "client": { "clientAuth": "Need" } })), false),
+        (tls(json!({ "client": { "issuerRef": { "name": "x" } } })), false),
+        (tls(json!({ "quorum": { "issuerRef": { "name": "x" } } })), false),
     ]);
     let issued =
         |secret: &str, issuer: &str| json!({ "secretName": secret, "issuerRef": { "name": issuer } });
@@ -590,4 +601,19 @@ fn the_api_server_refuses_amounts_that_kubernetes_cannot_read() {
     }
     let port = &sidecar["livenessProbe"]["properties"]["httpGet"]["properties"]["port"];
     assert_eq!((&port["x-kubernetes-int-or-string"], &port["pattern"]), (&json!(true), &Value::Null));
+}
+
+#[test]
+fn adding_sasl_users_locks_out_no_application_with_the_password_of_a_zknode() {
+    let auth = |auth| with(json!({ "auth": auth }));
+    let before = auth(json!({ "required": true }));
+    check_changes(&[
+        (before.clone(), auth(json!({ "required": true, "secretName": "a" })), false),
+        (
+            before.clone(),
+            auth(json!({ "required": true, "secretName": "a", "alsoAccept": ["ZkNode"] })),
+            true,
+        ),
+        (before, auth(json!({ "secretName": "a" })), true),
+    ]);
 }

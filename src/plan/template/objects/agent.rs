@@ -18,7 +18,7 @@ use super::{Component, DesiredState, Manifest, generated_secrets, labels};
 use crate::agent::{AgentJob, AgentTask, LOG_VOLUME, PORT, SECRETS, TASK_VARIABLE, VOLUME};
 use crate::layout::TOKEN_KEY;
 use crate::template::fnv::Fnv;
-use crate::template::secrets::{AUTHORITY, CERTIFICATE, quorum_secret};
+use crate::template::secrets::{AUTHORITY, CERTIFICATE, quorum_authority_secret, quorum_secret};
 use crate::template::transition::{TransitionLevel, TransitionStage};
 
 /// Label of an agent's pod with the name of its Deployment.
@@ -68,14 +68,19 @@ pub fn runs_agent(pod: &Pod, deployment: &Manifest) -> bool {
     revision_of_pod(pod).is_some_and(|revision| wanted == revision.as_str())
 }
 
-/// The Secret with which the agent connects to the admin ports. `None` if it uses plain text.
-fn tls_secret<'a>(desired_state: &DesiredState<'a>) -> Option<&'a str> {
+/// The files with which the agent recognises the members on their admin ports. Empty if it uses plain text.
+fn tls_files(desired_state: &DesiredState<'_>) -> Vec<Value> {
     // While the first rollout with TLS is under way, some members still lack it. From the next level on, every member has it.
-    let stage = TransitionStage::of(&desired_state.revision);
+    let (ensemble, stage) = (desired_state.ensemble, TransitionStage::of(&desired_state.revision));
     if stage.tls < TransitionLevel::Preferred {
-        return None;
+        return Vec::new();
     }
-    quorum_secret(desired_state.ensemble, stage)
+
+    let certificate =
+        quorum_secret(ensemble, stage).map(|secret| secret_file(&secret, CERTIFICATE, CERTIFICATE));
+    let authority =
+        quorum_authority_secret(ensemble, stage).map(|secret| secret_file(&secret, AUTHORITY, AUTHORITY));
+    certificate.into_iter().chain(authority).collect()
 }
 
 fn task(desired_state: &DesiredState<'_>, job: &AgentJob) -> AgentTask {
@@ -94,7 +99,7 @@ fn task(desired_state: &DesiredState<'_>, job: &AgentJob) -> AgentTask {
         ensemble: ensemble.name().to_owned(),
         uid: ensemble.metadata.uid.clone().unwrap_or_default(),
         members: addresses.map(|address| (address.host, address.admin_port)).collect(),
-        tls: tls_secret(desired_state).is_some(),
+        tls: !tls_files(desired_state).is_empty(),
         root: ROOT.into(),
         job: job.clone(),
     }
@@ -105,7 +110,7 @@ fn pod_spec(desired_state: &DesiredState<'_>, image: &str, job: &AgentJob) -> Va
     let of_agent = &ensemble.spec.backup_agent;
     let of_members = &ensemble.spec.pod_template;
 
-    let sources = secret_sources(ensemble.name(), tls_secret(desired_state), job);
+    let sources = secret_sources(ensemble.name(), tls_files(desired_state), job);
     let mut volumes =
         vec![json!({ "name": SECRETS, "projected": { "defaultMode": SECRET_MODE, "sources": sources } })];
     let mut mounts =
@@ -215,13 +220,10 @@ fn pvcs(job: &AgentJob) -> Vec<&String> {
 }
 
 /// The files from Secrets: the admin token, the certificates for the admin ports, and the credentials of the store.
-fn secret_sources(ensemble: &str, tls_secret: Option<&str>, job: &AgentJob) -> Vec<Value> {
+fn secret_sources(ensemble: &str, tls_files: Vec<Value>, job: &AgentJob) -> Vec<Value> {
     let mut sources =
         vec![secret_file(&generated_secrets::token_secret_name(ensemble), TOKEN_KEY, TOKEN_KEY)];
-    if let Some(secret) = tls_secret {
-        sources.push(secret_file(secret, CERTIFICATE, CERTIFICATE));
-        sources.push(secret_file(secret, AUTHORITY, AUTHORITY));
-    }
+    sources.extend(tls_files);
     if let Some(store) = store(job) {
         for (field, value) in store.secrets() {
             sources.push(secret_file(&value.name, &value.key, field));

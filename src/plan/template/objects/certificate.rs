@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use serde_json::json;
 use zk_crd::IssuerRef;
 
-use super::{DesiredState, Manifest, ObjectKind, service};
-use crate::template::certificates::{issuers, members_wildcard, service_names};
+use super::{DesiredState, Manifest, ObjectKind};
+use crate::template::certificates::{issuers, members_wildcard, names_for_clients};
 use crate::template::secrets::client_tls;
 
 /// This kind belongs to cert-manager and not to Kubernetes.
@@ -35,9 +35,9 @@ impl DesiredState<'_> {
         // Each certificate covers the members. That for clients also has the Services, and what the user adds.
         let mut names = BTreeSet::from([members_wildcard(self.ensemble)]);
         if let Some(client) = client_tls(self.ensemble)
-            && client.secret_name == secret
+            && client.secret_name.as_deref() == Some(secret)
         {
-            names.extend(self.names_for_clients());
+            names.extend(names_for_clients(self.ensemble, Some(&self.members)));
             names.extend(client.dns_names.iter().cloned());
             if !client.ip_addresses.is_empty() {
                 spec["ipAddresses"] = json!(client.ip_addresses);
@@ -46,28 +46,5 @@ impl DesiredState<'_> {
         spec["dnsNames"] = json!(names);
 
         self.manifest_of(CERTIFICATE_KIND, secret, json!({ "spec": spec }))
-    }
-
-    /// The names of all Services and of the members.
-    fn names_for_clients(&self) -> Vec<String> {
-        let mut names = Vec::new();
-        for service in [self.ensemble.name(), &self.headless()] {
-            names.extend(service_names(self.ensemble, service));
-        }
-
-        // Clients accept no wildcard with only one label after it.
-        let [_shortest, wildcards @ ..] = service_names(self.ensemble, &format!("*.{}", self.headless()));
-        names.extend(wildcards);
-
-        for service in service::per_member(self) {
-            let [short @ .., full] = service_names(self.ensemble, &service.name);
-            // The connection string has the full name. An issuer is more likely to refuse the short ones, so the certificate has
-            // those only if the user asks for `perMember`.
-            names.push(full);
-            if self.ensemble.spec.service.per_member.is_some() {
-                names.extend(short);
-            }
-        }
-        names
     }
 }

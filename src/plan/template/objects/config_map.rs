@@ -1,9 +1,10 @@
-//! The ConfigMaps of an ensemble. There are two kinds:
+//! The ConfigMaps of an ensemble. There are three kinds:
 //!
 //! - `NAME-REVISION` has the `zoo.cfg` of one revision. So a pod from an old template finds settings that fit it. Only the
 //!   settings that running members reload change in it.
 //! - `NAME-members` has the list of members, which pods read. It also has what the operator must not forget: the
 //!   [`MembershipRecord`], and the [hints](crate::PlannerMemory::hints).
+//! - `NAME.ca` has the operator's CA, for the pods of clients.
 
 use std::fmt::Write as _;
 
@@ -14,6 +15,7 @@ use zk_crd::ZkEnsembleStatus;
 use super::{CONFIG_DIR, DesiredState, Manifest, MembershipRecord};
 use crate::revision::Revision;
 use crate::template::reloaded::Reloaded;
+use crate::template::secrets::AUTHORITY;
 use crate::template::transition::TransitionStage;
 use crate::template::zoo_cfg::{pod_settings, server_lines};
 
@@ -37,6 +39,18 @@ pub(super) fn template_name(ensemble: &str, revision: &Revision) -> String {
 #[must_use]
 pub fn members_name(ensemble: &str) -> String {
     format!("{ensemble}-members")
+}
+
+/// Name of the ConfigMap with the operator's CA. Users often have an object `NAME-ca` of their own.
+#[must_use]
+pub fn client_ca_name(ensemble: &str) -> String {
+    format!("{ensemble}.ca")
+}
+
+/// The ConfigMap with the operator's CA, if clients need it.
+pub(super) fn client_ca(desired_state: &DesiredState<'_>) -> Option<Manifest> {
+    let body = json!({ "data": { AUTHORITY: desired_state.client_ca.as_ref()? } });
+    Some(desired_state.manifest::<ConfigMap>(&client_ca_name(desired_state.ensemble.name()), body))
 }
 
 /// The ConfigMap with the settings of the present revision.
@@ -105,7 +119,7 @@ pub fn saved_hints(members: &ConfigMap) -> Result<Option<ZkEnsembleStatus>, serd
     text.map(|text| serde_json::from_str(text)).transpose()
 }
 
-/// The revision whose settings the ConfigMap has. None for the ConfigMap with the members.
+/// The revision whose settings the ConfigMap has. None for the other kinds.
 #[must_use]
 pub fn revision_of_config(config: &ConfigMap) -> Option<Revision> {
     config.metadata.labels.as_ref()?.get(REVISION_LABEL).map(|text| Revision::recorded(text))

@@ -4,7 +4,7 @@
 use k8s_openapi::{NamespaceResourceScope, Resource};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use zk_crd::ZkEnsembleStatus;
+use zk_crd::{ZkEnsemble, ZkEnsembleStatus};
 
 use super::labels;
 use crate::layout::Layout;
@@ -46,6 +46,8 @@ pub struct DesiredState<'a> {
     pub has_unready_voter: bool,
     /// Who may connect to the members.
     pub access: Access,
+    /// The operator's CA, if clients need it.
+    pub client_ca: Option<String>,
 }
 
 /// A kind of object, with the names that API paths and manifests use.
@@ -115,9 +117,16 @@ impl DesiredState<'_> {
         self.manifest_of(ObjectKind::of::<K>(), name, body)
     }
 
-    /// An object called `name` that the resource owns. `body` has its content, and may have labels and annotations.
-    pub(super) fn manifest_of(&self, kind: ObjectKind, name: &str, mut body: Value) -> Manifest {
-        let owner = &self.ensemble.metadata;
+    /// An object that the resource owns: see [`Manifest::owned_by`].
+    pub(super) fn manifest_of(&self, kind: ObjectKind, name: &str, body: Value) -> Manifest {
+        Manifest::owned_by(self.ensemble, kind, name, body)
+    }
+}
+
+impl Manifest {
+    /// An object called `name` that `ensemble` owns. `body` has its content, and may have labels and annotations.
+    pub(super) fn owned_by(ensemble: &ZkEnsemble, kind: ObjectKind, name: &str, mut body: Value) -> Self {
+        let owner = &ensemble.metadata;
         body["apiVersion"] = kind.api_version().into();
         body["kind"] = kind.kind.into();
         body["metadata"]["name"] = name.into();
@@ -132,24 +141,24 @@ impl DesiredState<'_> {
         }]);
 
         // The operator's labels override those of `body`, and both override the inherited ones.
-        let common = labels::common(self.ensemble.name());
+        let common = labels::common(ensemble.name());
         match body["metadata"]["labels"].as_object_mut() {
             Some(labels) => labels.extend(common),
             None => body["metadata"]["labels"] = common.into(),
         }
-        self.inherit(&mut body);
-        Manifest { kind, name: name.to_owned(), body }
+        inherit(ensemble, &mut body);
+        Self { kind, name: name.to_owned(), body }
     }
+}
 
-    /// Adds those labels and annotations of `spec.inheritedMetadata` that `object` does not have.
-    pub(super) fn inherit(&self, object: &mut Value) {
-        let inherited = &self.ensemble.spec.inherited_metadata;
-        for (field, entries) in [("labels", &inherited.labels), ("annotations", &inherited.annotations)] {
-            for (key, value) in entries {
-                let entry = &mut object["metadata"][field][key];
-                if entry.is_null() {
-                    *entry = value.as_str().into();
-                }
+/// Adds those labels and annotations of `spec.inheritedMetadata` that `object` does not have.
+pub(super) fn inherit(ensemble: &ZkEnsemble, object: &mut Value) {
+    let inherited = &ensemble.spec.inherited_metadata;
+    for (field, entries) in [("labels", &inherited.labels), ("annotations", &inherited.annotations)] {
+        for (key, value) in entries {
+            let entry = &mut object["metadata"][field][key];
+            if entry.is_null() {
+                *entry = value.as_str().into();
             }
         }
     }

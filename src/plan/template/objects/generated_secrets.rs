@@ -1,12 +1,16 @@
-//! The two Secrets whose random content the operator generates: the token for admin requests that change a member, and the secret
-//! from which session passwords derive. The controller creates each once and never changes it.
+//! The Secrets whose content the operator generates: the token for admin requests that change a member, the administrator's password,
+//! the secret from which session passwords derive, and the certificates. The controller changes only those with the certificates.
 
+use std::collections::BTreeMap;
+
+use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use serde_json::json;
-use zk_crd::ACTS_SUFFIX;
+use zk_core::config::SUPER_USER;
+use zk_crd::{ACTS_SUFFIX, ZkEnsemble};
 
-use super::{DesiredState, Manifest};
-use crate::layout::TOKEN_KEY;
+use super::{DesiredState, Manifest, ObjectKind};
+use crate::layout::{PASSWORD_KEY, TOKEN_KEY};
 use crate::template::secrets::{session_key, session_secret_name};
 use crate::template::transition::TransitionLevel;
 
@@ -21,6 +25,25 @@ pub fn token_secret_name(ensemble: &str) -> String {
 pub fn token_secret(desired_state: &DesiredState<'_>, token: &str) -> Manifest {
     let body = json!({ "type": "Opaque", "stringData": { TOKEN_KEY: token } });
     desired_state.manifest::<Secret>(&token_secret_name(desired_state.ensemble.name()), body)
+}
+
+/// The name of the Secret with the administrator's password.
+#[must_use]
+pub fn administrator_secret_name(ensemble: &str) -> String {
+    format!("{ensemble}.admin{ACTS_SUFFIX}")
+}
+
+/// The Secret with the `digest` login of the administrator, to whom no ACL applies.
+#[must_use]
+pub fn administrator_secret(desired_state: &DesiredState<'_>, password: &str) -> Manifest {
+    let body = json!({ "type": "kubernetes.io/basic-auth", "stringData": { "username": SUPER_USER, PASSWORD_KEY: password } });
+    desired_state.manifest::<Secret>(&administrator_secret_name(desired_state.ensemble.name()), body)
+}
+
+/// A Secret called `name` with `files` of the operator's CA.
+#[must_use]
+pub fn ca_secret(ensemble: &ZkEnsemble, name: &str, files: &BTreeMap<String, ByteString>) -> Manifest {
+    Manifest::owned_by(ensemble, ObjectKind::of::<Secret>(), name, json!({ "type": "Opaque", "data": files }))
 }
 
 /// The Secret with a `sessionSecretFile` for each [`TransitionLevel`], the steps in which members change to the secret.

@@ -30,10 +30,15 @@ use serde_json::{Value, json};
 
 pub use self::agent::{AGENT, agent, runs_agent};
 pub use self::certificate::CERTIFICATE_KIND;
-pub use self::config_map::{members_name, put_settings, recorded, revision_of_config, saved_hints};
+pub use self::config_map::{
+    client_ca_name, members_name, put_settings, recorded, revision_of_config, saved_hints,
+};
 pub(crate) use self::desired_state::CONFIG_DIR;
 pub use self::desired_state::{DesiredState, Manifest, MembershipRecord, ObjectKind};
-pub use self::generated_secrets::{session_secret, token_secret, token_secret_name};
+pub use self::generated_secrets::{
+    administrator_secret, administrator_secret_name, ca_secret, session_secret, token_secret,
+    token_secret_name,
+};
 pub(crate) use self::labels::pod_labels;
 pub use self::labels::{
     Component, INSTANCE, MANAGED_BY, MANAGER, OWNER_UID, member_of_pod, selector_text, stateful_set_name,
@@ -42,7 +47,7 @@ pub use self::load_balancer::BalancerStep;
 pub(crate) use self::network_policy::is_called_by_old_servers;
 pub use self::normal_form::normal_form;
 pub use self::ownerless::{has_labels_of, was_made_for};
-pub use self::pod::{CONTAINER, REVISION, admin_secret, grace_seconds, revision_of_pod};
+pub use self::pod::{CONTAINER, REVISION, admin_secret, grace_seconds, has_administrator, revision_of_pod};
 pub use self::pod_monitor::POD_MONITOR;
 pub use self::service::has_secure_port;
 pub(crate) use self::spread::ZONE;
@@ -87,6 +92,7 @@ pub(crate) fn rendered(ensemble: &Ensemble, stage: TransitionStage) -> ([Value; 
         avoided_node: None,
         has_unready_voter: false,
         access: Access::default(),
+        client_ca: None,
     };
     let pods = Component::ALL.map(|component| pod::template(&desired_state, component));
     (pods, pod_settings(ensemble, stage, CONFIG_DIR))
@@ -96,7 +102,7 @@ impl DesiredState<'_> {
     /// The objects that the controller applies together. It handles the others separately:
     ///
     /// - the StatefulSets, because a rollout decides which template they hold,
-    /// - the generated Secrets, which are created only once,
+    /// - the generated Secrets, whose content is random,
     /// - the Certificates and the members' own Services, without which members still serve,
     /// - the Deployments of agents.
     #[must_use]
@@ -110,6 +116,7 @@ impl DesiredState<'_> {
             config_map::members(self),
         ];
 
+        manifests.extend(config_map::client_ca(self));
         if let Some(body) = disruption_budget::body(self) {
             manifests.push(self.manifest::<PodDisruptionBudget>(name, body));
         }

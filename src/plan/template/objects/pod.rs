@@ -15,15 +15,18 @@ use super::config_map::{self, SETTINGS};
 use super::service::container_ports;
 use super::spread::{HOST, anti_affinity_term};
 use super::{CONFIG_DIR, Component, DesiredState, generated_secrets, labels};
-use crate::layout::{ACTS_DIR, LOG_VOLUME_DIR, SecretPurpose, pod_secret};
+use crate::layout::{ACTS_DIR, ADMINISTRATOR_DIR, LOG_VOLUME_DIR, SecretPurpose, pod_secret};
 use crate::revision::Revision;
-use crate::template::secrets;
+use crate::template::own_ca::own_secret_name;
+use crate::template::secrets::{self, AUTHORITY, CERTIFICATE, KEY};
 use crate::template::transition::TransitionStage;
 
 /// Annotation with the revision of the template from which the pod was made.
 pub const REVISION: &str = "zkensemble.dev/revision";
 /// Annotation with the Secret whose certificate the admin port shows. Pods whose admin port has no TLS do not have it.
 const ADMIN_SECRET: &str = "zkensemble.dev/admin-tls-secret";
+/// The volume with the administrator's password.
+const ADMINISTRATOR_VOLUME: &str = "operator-administrator";
 /// The container of the server.
 pub const CONTAINER: &str = "zookeeper";
 /// Where the data volume is mounted. The data is in a directory below it, because a new file system has files of its
@@ -76,7 +79,7 @@ impl Probe {
     }
 }
 
-/// A Secret of the user, or that for session passwords, as a volume of the pod.
+/// A Secret with certificates, users or session passwords, as a volume of the pod.
 struct MountedSecret {
     purpose: SecretPurpose,
     name: String,
@@ -94,6 +97,13 @@ pub fn revision_of_pod(pod: &Pod) -> Option<Revision> {
 #[must_use]
 pub fn admin_secret(pod: &Pod) -> Option<&str> {
     pod.metadata.annotations.as_ref()?.get(ADMIN_SECRET).map(String::as_str)
+}
+
+/// Whether the pod has the administrator's password. One from the template of an earlier operator does not.
+#[must_use]
+pub fn has_administrator(pod: &Pod) -> bool {
+    let mut volumes = pod.spec.iter().flat_map(|spec| spec.volumes.iter().flatten());
+    volumes.any(|volume| volume.name == ADMINISTRATOR_VOLUME)
 }
 
 /// Seconds that a pod of this ensemble gets in order to stop.
@@ -148,7 +158,7 @@ fn mounted_secrets(desired_state: &DesiredState<'_>) -> Vec<MountedSecret> {
     let ensemble = desired_state.ensemble;
     let mut mounted = Vec::new();
     for (purpose, name) in secrets::needed(ensemble, TransitionStage::of(&desired_state.revision)) {
-        mounted.push(MountedSecret { purpose, name: name.into_owned(), is_optional: false });
+        mounted.push(MountedSecret { purpose, name, is_optional: false });
     }
     // The user may delete these after the migration from another ensemble.
     for (purpose, name) in secrets::for_migration(ensemble) {
@@ -161,16 +171,23 @@ fn mounted_secrets(desired_state: &DesiredState<'_>) -> Vec<MountedSecret> {
 fn volumes(desired_state: &DesiredState<'_>, secrets: &[MountedSecret]) -> Vec<Value> {
     let ensemble = desired_state.ensemble;
     let token_secret = generated_secrets::token_secret_name(ensemble.name());
+    let administrator_secret = generated_secrets::administrator_secret_name(ensemble.name());
     let mut volumes = vec![
         config_map::volume(ensemble.name(), &desired_state.revision),
         // The token with which the operator authorises its admin actions.
         json!({ "name": "acts", "secret": { "secretName": token_secret, "defaultMode": SECRET_MODE } }),
+        json!({ "name": ADMINISTRATOR_VOLUME, "secret": { "secretName": administrator_secret, "defaultMode": SECRET_MODE } }),
     ];
 
     for secret in secrets {
         let mut source = json!({ "secretName": secret.name, "defaultMode": SECRET_MODE });
         if secret.is_optional {
             source["optional"] = true.into();
+        }
+        // This Secret also has the key of the CA, which stays out of the pods.
+        if secret.name == own_secret_name(ensemble.name()) {
+            source["items"] =
+                json!([CERTIFICATE, KEY, AUTHORITY].map(|key| json!({ "key": key, "path": key })));
         }
         volumes.push(json!({ "name": secret.purpose.name(), "secret": source }));
     }
@@ -312,6 +329,7 @@ fn volume_mounts(ensemble: &ZkEnsemble, secrets: &[MountedSecret]) -> Vec<Value>
         json!({ "name": "data", "mountPath": VOLUME_DIR }),
         json!({ "name": "config", "mountPath": CONFIG_DIR, "readOnly": true }),
         json!({ "name": "acts", "mountPath": ACTS_DIR, "readOnly": true }),
+        json!({ "name": ADMINISTRATOR_VOLUME, "mountPath": ADMINISTRATOR_DIR, "readOnly": true }),
     ];
     if ensemble.spec.storage.log.is_some() {
         mounts.push(json!({ "name": "log", "mountPath": LOG_VOLUME_DIR }));

@@ -11,6 +11,7 @@ use k8s_openapi::api::apps::v1::StatefulSet;
 use serde_json::{Value, json};
 use zk_crd::{InheritedMetadata, ZkEnsemble};
 
+use super::desired_state::inherit;
 use super::labels::{self, OWNER_UID, stateful_set_name};
 use super::spread::spread;
 use super::{Component, DesiredState, Manifest, pod};
@@ -172,6 +173,6 @@ fn pvc_template(
     if let Some(class) = class {
         pvc["spec"]["storageClassName"] = class.into();
     }
-    desired_state.inherit(&mut pvc);
+    inherit(desired_state.ensemble, &mut pvc);
     pvc
 }

@@ -58,6 +58,7 @@ fn desired_state(ensemble: &Ensemble) -> DesiredState<'_> {
         avoided_node: None,
         has_unready_voter: false,
         access: Access::decide(ensemble, Default::default(), &crate::Policies::default()),
+        client_ca: None,
     }
 }
 
@@ -251,7 +252,7 @@ fn pods_have_what_was_added_to_them() {
     assert_eq!(names(&template["spec"]["containers"]), ["zookeeper", "side"]);
     assert_eq!(
         names(&template["spec"]["volumes"]),
-        ["config", "acts", "tls-client", "tls-quorum", "auth", "v", "w", "x"]
+        ["config", "acts", "operator-administrator", "tls-client", "tls-quorum", "auth", "v", "w", "x"]
     );
     assert_eq!(names(&template["spec"]["initContainers"]), ["first"]);
     let mounts = template["spec"]["containers"][0]["volumeMounts"].as_array().expect("a list");
@@ -422,7 +423,7 @@ fn each_step_to_tls_is_a_template_of_its_own() {
         .into_iter()
         .map(|step| Revision::at(&ensemble, TransitionStage::tls(step)))
         .collect();
-    assert_eq!(revisions[0], Revision::of(&self::ensemble("")));
+    assert_eq!(revisions[0], Revision::of(&self::ensemble("tls: { quorum: { enabled: false } }")));
     assert_eq!(revisions[3], Revision::of(&ensemble));
     revisions.dedup();
     assert_eq!(revisions.len(), 4);

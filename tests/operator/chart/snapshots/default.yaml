@@ -113,6 +113,7 @@ rules:
     verbs:
     - get
     - create
+    - patch
   - apiGroups:
     - ""
     resources:

@@ -187,6 +187,7 @@ rules:
     verbs:
     - get
     - create
+    - patch
   - apiGroups:
     - ""
     resources:

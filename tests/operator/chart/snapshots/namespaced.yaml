@@ -100,6 +100,7 @@ rules:
     verbs:
     - get
     - create
+    - patch
   - apiGroups:
     - ""
     resources:
@@ -292,6 +293,7 @@ rules:
     verbs:
     - get
     - create
+    - patch
   - apiGroups:
     - ""
     resources:

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use zk_member_api::{LogPosition, Zxid};
-use zk_plan::{MemberId, Reloaded, ResyncPhase, Revision, Timestamp, TransitionStage};
+use zk_plan::{MemberId, Reloaded, ResyncPhase, Revision, Timestamp, TransitionLevel, TransitionStage};
 
 use super::{Absences, Fake, FakeMember, OVERDUE_TICKS, Quality, State, Store, TICK};
 
@@ -310,11 +310,17 @@ impl Fake {
         let able: Vec<MemberId> = membership.voters.iter().filter(able).copied().collect();
         // Members that can connect to each other elect one of them.
         let circles = able.iter().map(|first| {
-            let near = |id: &&MemberId| {
-                let (first, other) = (&self.members[first].revision, &self.members[*id].revision);
-                TransitionStage::of(other).tls >= TransitionStage::of(first).tls && understand(first, other)
-            };
-            able.iter().filter(near).copied().collect::<Vec<_>>()
+            let mut circle = vec![*first];
+            for id in able.iter().filter(|id| *id != first) {
+                if circle
+                    .iter()
+                    .all(|other| understand(&self.members[id].revision, &self.members[other].revision))
+                {
+                    circle.push(*id);
+                }
+            }
+            circle.sort();
+            circle
         });
         let candidates = circles.max_by_key(Vec::len).unwrap_or_default();
         let owes = |id: &&MemberId| {
@@ -339,7 +345,10 @@ impl Fake {
 
 /// Whether members of these revisions can speak with each other.
 pub(super) fn understand(one: &Revision, other: &Revision) -> bool {
-    (TransitionStage::of(one).tls as u8).abs_diff(TransitionStage::of(other).tls as u8) <= 1
+    let (one, other) = (TransitionStage::of(one), TransitionStage::of(other));
+    let have_certificates = one.tls.min(other.tls) > TransitionLevel::Off;
+    let trust_each_other = (one.own_ca as u8).abs_diff(other.own_ca as u8) <= 1;
+    (one.tls as u8).abs_diff(other.tls as u8) <= 1 && (trust_each_other || !have_certificates)
 }
 
 impl FakeMember {

@@ -231,6 +231,8 @@ pub(crate) struct Fake {
     pub(crate) toleration: u32,
     /// The settings that servers reload, in the `zoo.cfg` of each revision.
     files: BTreeMap<Revision, Reloaded>,
+    /// A Secret whose CA has yet to reach the running members.
+    pub(crate) untrusted_secret: Option<String>,
     /// Secrets that do not exist, even if the resource names them.
     pub(crate) missing_secrets: Vec<String>,
     pub(crate) users_fault: Option<String>,
@@ -314,7 +316,13 @@ pub(crate) fn ensemble(voters: i32, observers: i32) -> ZkEnsemble {
 
 /// Members that speak TLS with each other by the certificate of this Secret.
 pub(crate) fn quorum_tls(secret: &str) -> TlsSpec {
-    TlsSpec { client: None, quorum: Some(QuorumTlsSpec { secret_name: secret.to_owned(), issuer_ref: None }) }
+    let quorum = QuorumTlsSpec { secret_name: Some(secret.to_owned()), ..QuorumTlsSpec::default() };
+    TlsSpec { client: None, quorum: Some(quorum) }
+}
+
+/// Members that speak no TLS with each other.
+pub(crate) fn no_tls() -> TlsSpec {
+    TlsSpec { client: None, quorum: Some(QuorumTlsSpec { enabled: Some(false), ..QuorumTlsSpec::default() }) }
 }
 
 impl Fake {
@@ -335,6 +343,7 @@ impl Fake {
             memory_limits: BTreeMap::new(),
             toleration: 0,
             files: BTreeMap::new(),
+            untrusted_secret: None,
             missing_secrets: Vec::new(),
             users_fault: None,
             certificates: BTreeMap::new(),
@@ -609,11 +618,11 @@ impl Fake {
         assert!(self.even < EVEN_TICKS, "an even number of voters is left standing:\n{}", self.picture());
     }
 
-    /// After any edits, a member that dials without TLS finds none that requires it, nor the other way round. Only where
-    /// no member has led for long there is nothing to lose.
+    /// After any edits, a member that dials without TLS finds none that requires it, nor the other way round, and none meets a
+    /// certificate whose CA it does not trust. Only where no member has led for long there is nothing to lose.
     pub(super) fn check_understanding(&mut self) {
-        let steps = || self.members.values().map(|member| TransitionStage::of(&member.revision).tls as u8);
-        let apart = steps().max().unwrap_or_default() - steps().min().unwrap_or_default();
+        let revisions = || self.members.values().map(|member| &member.revision);
+        let are_apart = revisions().any(|one| revisions().any(|other| !life::understand(one, other)));
         let sessions =
             || self.members.values().map(|member| TransitionStage::of(&member.revision).sessions as u8);
         let agree = sessions().max() <= sessions().min().map(|lowest| lowest + 1);
@@ -622,9 +631,9 @@ impl Fake {
             "a member refuses the session passwords of another:\n{}",
             self.picture()
         );
-        self.parted = apart > 1 && (self.parted || self.clock.long_outage());
+        self.parted = are_apart && (self.parted || self.clock.long_outage());
         assert!(
-            self.recorded.is_none() || apart <= 1 || self.parted,
+            self.recorded.is_none() || !are_apart || self.parted,
             "members cannot understand each other:\n{}",
             self.picture()
         );

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use zk_member_api::EpochEnd;
 use zk_plan::{
-    Digest, DiskState, Ensemble, Layout, MemberId, MemoryStatus, Node, Observed, ObservedMember, Process,
-    ResyncReport, Role, SecretContents, SelfCheck, ServerStatus, Zxid, secrets_of,
+    Digest, DiskState, Ensemble, Layout, MemberId, MemoryStatus, Node, Observed, ObservedMember, OwnCaState,
+    Process, ResyncReport, Role, SecretContents, SelfCheck, ServerStatus, Zxid, secrets_of,
 };
 
 use super::{Fake, FakeMember, State};
@@ -24,7 +24,7 @@ impl Fake {
             self.members.iter().map(|(id, member)| (*id, self.observe_member(*id, member))).collect();
         // As adapters do: they look up only Secrets that members need.
         let ensemble = Ensemble::from(&self.ensemble);
-        let asked = secrets_of(&ensemble).into_iter().map(str::to_owned);
+        let asked = secrets_of(&ensemble).into_iter();
         let missing_secrets = asked.filter(|secret| self.missing_secrets.contains(secret)).collect();
         let layout = layout();
         let stored = self.stores().filter(|(_, store)| store.has_data());
@@ -47,6 +47,7 @@ impl Fake {
             secrets: SecretContents {
                 users_fault: self.users_fault.clone(),
                 certificates: self.certificates.clone(),
+                own_ca: OwnCaState { published: None, untrusted_secret: self.untrusted_secret.clone() },
             },
             release: self.release.clone(),
             upgrade_delay: self.upgrade_delay.clone(),

@@ -1,0 +1,79 @@
+//! The Secrets of the operator's CA, against the fake API server.
+
+use serde_json::{Value, json};
+
+use super::ReconcileMemory;
+use super::fake::FakeApi;
+
+const SECRET: &str = "/api/v1/namespaces/n/secrets/zoo.tls-acts";
+const COPY: &str = "/api/v1/namespaces/n/secrets/zoo.tls-copy-acts";
+const PUBLISHED: &str = "/api/v1/namespaces/n/configmaps/zoo.ca";
+
+fn contents(api: &FakeApi) -> [Value; 2] {
+    [SECRET, COPY].map(|path| api.get(path)["data"].clone())
+}
+
+#[tokio::test]
+async fn a_deleted_or_edited_secret_comes_back_with_the_same_keys() {
+    let (api, mut memory) = (FakeApi::start(), ReconcileMemory::default());
+    let zoo = api.ensemble("zoo", "");
+    for _ in 0..2 {
+        api.cluster.reconcile(&zoo, &mut memory).await.expect("a reconcile");
+    }
+    let first = contents(&api);
+    assert!(first[0]["tls.key"].is_string() && first[1]["ca.json"].is_string());
+
+    // Each of these reconciles is the first of a new process.
+    for path in [SECRET, COPY] {
+        api.delete(path);
+        api.reconcile(&zoo).await.expect("a reconcile");
+        assert_eq!(contents(&api), first, "{path}");
+    }
+    let mut edited = api.get(SECRET);
+    edited["data"] = json!({ "ca.json": "e30=", "tls.crt": "" });
+    api.put(SECRET, edited);
+    api.reconcile(&zoo).await.expect("a reconcile");
+    assert_eq!(contents(&api), first);
+
+    api.delete(SECRET);
+    api.delete(COPY);
+    api.cluster.reconcile(&zoo, &mut memory).await.expect("a reconcile");
+    assert_eq!(contents(&api), first);
+}
+
+#[tokio::test]
+async fn the_ca_is_published_only_while_clients_get_its_certificate() {
+    let api = FakeApi::start();
+    api.reconcile(&api.ensemble("zoo", "")).await.expect("a reconcile");
+    let status =
+        api.reconcile(&api.ensemble("zoo", "tls: { client: {} }")).await.expect("a reconcile").status;
+    let authority = status.ca_certificate.expect("a CA");
+    assert!(authority.starts_with("-----BEGIN CERTIFICATE-----") && !authority.contains("KEY"));
+    assert_eq!(api.get(PUBLISHED)["data"], json!({ "ca.crt": authority }));
+
+    let status = api.reconcile(&api.ensemble("zoo", "")).await.expect("a reconcile").status;
+    assert_eq!((status.ca_certificate, api.has(PUBLISHED)), (None, false));
+}
+
+#[tokio::test]
+async fn an_ensemble_that_needs_no_ca_gets_none() {
+    for spec in ["tls: { quorum: { enabled: false } }", "tls: { quorum: { secretName: theirs } }"] {
+        let api = FakeApi::start();
+        api.reconcile(&api.ensemble("zoo", spec)).await.expect("a reconcile");
+        assert!(!api.has(SECRET) && !api.has(COPY), "{spec}");
+    }
+}
+
+#[tokio::test]
+async fn the_copy_outlives_the_resource_exactly_if_the_data_does() {
+    let api = FakeApi::start();
+    for (policy, is_owned) in [("Retain", false), ("Delete", true), ("Retain", false)] {
+        api.reconcile(&api.ensemble("zoo", &format!("storage: {{ reclaimPolicy: {policy} }}")))
+            .await
+            .expect("a reconcile");
+        assert_eq!(
+            [SECRET, COPY].map(|path| api.get(path)["metadata"]["ownerReferences"].is_array()),
+            [true, is_owned]
+        );
+    }
+}
