@@ -1,10 +1,6 @@
 # An ensemble for production. docs/tasks/production.md has the commands and the checklist. Before you apply it, you need:
 #
 # - nodes in three zones, and a storage class `fast` whose volumes can grow
-# - the Secret `production-tls` with tls.crt, tls.key and ca.crt, for *.production-headless.NAMESPACE.svc.cluster.local,
-#   production-headless.NAMESPACE.svc.cluster.local, production.NAMESPACE.svc, production.NAMESPACE.svc.cluster.local
-#   and production-member-N.NAMESPACE.svc.cluster.local for each N from 1 to 5 (docs/tasks/tls.md)
-# - the Secret `production-users` with a jaas.conf that has the user `admin` (docs/tasks/authentication.md)
 # - the bucket `backups`, and its keys in the Secret `s3` (docs/tasks/backup.md)
 #
 # Give clients the addresses of all members: kubectl get zke production -o jsonpath='{.status.connectionString}'
@@ -37,21 +33,14 @@ spec:
     size: 50Gi
     autoExpand:
       max: 200Gi
+  # The operator issues the certificate. Clients find its CA in the ConfigMap of their ZkNode, and in the ConfigMap production.ca.
   tls:
     client:
-      secretName: production-tls
       plaintext: false
-      # Clients authenticate with a password. The value Need would also require a client certificate.
-      clientAuth: None
-    quorum:
-      secretName: production-tls
+  # Applications authenticate with the password of their ZkNode resource.
   auth:
-    secretName: production-users
     required: true
-    # Applications authenticate with the password of their ZkNode resource. Only administrators use SASL, because ClickHouse
-    # does not support it, and the proxy cannot move a SASL connection to another member.
     alsoAccept: [ZkNode]
-  secretSessionPasswords: true
   networkPolicy:
     # With a mode, the operator writes its policies also in a namespace that has others.
     mode: Strict
@@ -75,8 +64,6 @@ spec:
     # kube-prometheus-stack selects only monitors with the name of its Helm release.
     labels: { release: kube-prometheus-stack }
   config:
-    # No ACL applies to this user, so it can repair any ACL.
-    superUser: admin
     audit.enable: "true"
     # Members refuse writes beyond the hard limits in spec.quota of a ZkNode.
     enforceQuota: "true"

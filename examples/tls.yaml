@@ -1,4 +1,4 @@
-# TLS for clients and between members, with a certificate from cert-manager. First create the issuer `zoo-ca`, as docs/tasks/tls.md shows.
+# TLS with client certificates, and with a CA of your own from cert-manager. First create the issuer `zoo-ca`, as docs/tasks/tls.md shows.
 apiVersion: zkensemble.dev/v1alpha1
 kind: ZkEnsemble
 metadata:

@@ -20,10 +20,10 @@ spec:
       labels: {app: application, zookeeper-client: production}
     spec:
       volumes:
-        # Mount only the CA's certificate, because the Secret also holds the members' private key.
+        # The operator puts the ensemble's CA into the ConfigMap of each ZkNode.
         - name: authority
-          secret:
-            secretName: production-tls
+          configMap:
+            name: application-zookeeper
             items: [{key: ca.crt, path: ca.crt}]
       initContainers:
         - name: zk-proxy

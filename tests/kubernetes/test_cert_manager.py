@@ -111,8 +111,8 @@ def test_the_manual_turns_on_tls_in_a_running_ensemble(cert_manager, namespace, 
     with S3(tmp_path, host_address()) as s3:
         reader = Reader(tmp_path, s3, namespace)
         reader.follow("tasks/tls.md", "Certificates from cert-manager")
-        assert reader.follow("tasks/tls.md", "Check that TLS is on").endswith("-tls3")
-        assert "x509: CN=my-app" in reader.follow("tasks/tls.md", "Connect a client")
+        assert reader.follow("tasks/tls.md", "Wait for a change between the members").endswith("-tls3")
+        assert "x509: CN=my-app" in reader.follow("tasks/tls.md", "Connect a client with a certificate")
 
 
 def sign_without_authority(namespace, folder):

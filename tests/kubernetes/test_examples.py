@@ -10,10 +10,10 @@ from kazoo.client import KazooClient
 from kazoo.exceptions import AuthFailedError, ConnectionLoss, SessionClosedRequireSaslError
 from kazoo.handlers.threading import KazooTimeoutError
 from kazoo.security import make_acl
-from zkharness.certificates import Authority
+from zkharness.chroots import READY, credentials, expect, node
 from zkharness.clients import client
 from zkharness.kubernetes import host_address
-from zkharness.production import EXAMPLES, production_secrets, zones_and_fast_disks
+from zkharness.production import EXAMPLES, bucket_secret, zones_and_fast_disks
 from zkharness.resources import ZkEnsemble
 from zkharness.s3 import S3
 
@@ -52,10 +52,6 @@ def test_an_example_starts_as_it_is(operator, namespace, name):
         assert zk.get(zk.create("/written", b"here"))[0] == b"here"
 
 
-def login(user, password):
-    return {"sasl_options": {"mechanism": "DIGEST-MD5", "username": user, "password": password}}
-
-
 def is_served(address, **options):
     zk = KazooClient(address, connection_retry={"max_tries": 1}, **options)
     try:
@@ -71,12 +67,12 @@ def is_served(address, **options):
 @pytest.mark.timeout(600)
 @pytest.mark.filterwarnings("ignore::pytest.PytestUnhandledThreadExceptionWarning")  # kazoo's thread ends with the refusal
 def test_production_is_spread_and_backed_up_and_serves_only_logins_over_tls(operator, namespace, tmp_path):
-    authority, example = Authority(tmp_path), yaml.safe_load((EXAMPLES / "production.yaml").read_text())
+    example = yaml.safe_load((EXAMPLES / "production.yaml").read_text())
     # A node has two cores and runs two members, beside the pods of other tests.
     example["spec"]["resources"]["requests"]["cpu"] = "100m"
     with zones_and_fast_disks(namespace), S3(tmp_path, host_address()) as s3:
         example["spec"]["backup"]["endpointURL"] = s3.url
-        namespace.apply(*production_secrets(namespace, authority), example)
+        namespace.apply(bucket_secret(), example)
         zoo = ZkEnsemble(namespace, "production").wait_rolled_out().wait("BackupHealthy")
         pods = zoo.pods().values()
         assert sorted(Counter(pod["spec"]["nodeName"] for pod in pods).values()) == [1, 2, 2]
@@ -84,14 +80,18 @@ def test_production_is_spread_and_backed_up_and_serves_only_logins_over_tls(oper
         assert set(namespace.list("networkpolicies")) == {"production", "production.agents"}
         assert all(b"znode_count" in urlopen(f"http://{pod['status']['podIP']}:8080/metrics", timeout=10).read() for pod in pods)
 
-        host, tls = zoo.address().partition(":")[0], {"use_ssl": True, "verify_certs": True, "ca": authority.trust["pem"]}
-        app = login("app", "APP-PASSWORD")
+        host, tls = zoo.address().partition(":")[0], {"use_ssl": True, "verify_certs": True, "ca": zoo.ca_file(tmp_path)}
+        namespace.apply(node("app", "/app", ensemble="production", reclaimPolicy="Retain"))
+        expect(namespace, READY, "app")
+        assert namespace.get("configmap", "app-zookeeper")["data"]["ca.crt"] == Path(tls["ca"]).read_text() == zoo.status()["caCertificate"]
+        assert "open" not in zoo.status()
+        app = {"auth_data": [("digest", credentials(namespace, "app"))]}
         with client(f"{host}:2281", **tls, **app) as zk:
-            zk.create("/app", b"private", acl=[make_acl("auth", "", all=True)])
-        with client(f"{host}:2281", **tls, **login("admin", "ADMIN-PASSWORD")) as zk:
+            zk.create("/app/own", b"private", acl=[make_acl("auth", "", all=True)])
+        with client(f"{host}:2281", **tls, auth_data=zoo.administrator()) as zk:
             zk.sync("/")
-            assert zk.get("/app")[0] == b"private"
-        clients = {"login over TLS": tls | app, "plain": app, "anonymous": tls, "wrong password": tls | login("app", "wrong")}
+            assert zk.get("/app/own")[0] == b"private"
+        clients = {"login over TLS": tls | app, "plain": app, "anonymous": tls, "wrong password": tls | {"auth_data": [("digest", "super:wrong")]}}
         clients["any digest"] = tls | {"auth_data": [("digest", "a:b")]}
         served = [(port, name) for port in (2181, 2281) for name, options in clients.items() if is_served(f"{host}:{port}", **options)]
         assert served == [(2181, "login over TLS"), (2281, "login over TLS")]

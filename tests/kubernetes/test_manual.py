@@ -102,8 +102,9 @@ def troubleshoot(reader: Reader, zoo: ZkEnsemble) -> None:
 
 def confine_an_application(reader: Reader, zoo: ZkEnsemble) -> None:
     namespace = zoo.namespace
-    (reader.folder / "jaas.conf").write_text(next(one.text for one in blocks("tasks/authentication.md") if one.text.startswith("Server {")))
-    reader.run(block("tasks/authentication.md", "--from-file=jaas.conf\n").replace("zoo-users", "production-users"))
+    (reader.folder / "jaas.conf").write_text(block("tasks/authentication.md", "user_admin"))
+    reader.run(block("tasks/authentication.md", "--from-file=jaas.conf\n"))
+    zoo.spec["auth"] = {"secretName": "zoo-users"}
     zoo.apply(**spec(block("tasks/chroots.md", "enforceChroots")), **spec(block("tasks/chroots.md", "tenants:"))).wait_rolled_out()
     reader.follow("tutorials/clickhouse.md", "2. Give ClickHouse a chroot")
     for fields in (block("tasks/chroots.md", "scheme: sasl"), block("tasks/chroots.md", "requestsPerSecond")):

@@ -1,10 +1,13 @@
-"""The procedures of the manual for TLS with one's own certificates, for authentication and for network policies."""
+"""The procedures of the manual for TLS, for authentication and for network policies."""
 
 import base64
 import re
 import time
 
 import pytest
+from kazoo.exceptions import NoAuthError
+from kazoo.security import make_acl
+from zkharness.clients import client
 from zkharness.kubernetes import host_address
 from zkharness.manual import block
 from zkharness.reader import Reader
@@ -57,11 +60,32 @@ def rotate_the_ca(reader, zoo):
     assert "3 of 3 voters synced" in reader.run(block("tasks/tls.md", "zk status"))
 
 
+def test_an_ensemble_closes_to_plain_and_anonymous_clients_without_any_file(reader, namespace):
+    zoo = ZkEnsemble(namespace).apply().wait_rolled_out()
+    assert "config" in reader.follow("tasks/tls.md", "Turn on TLS for clients")
+
+    with client(zoo.address()) as zk:
+        zk.create("/app", acl=[make_acl("ip", "192.0.2.1", all=True)])
+        pytest.raises(NoAuthError, zk.get, "/app")
+        assert "192.0.2.1" in reader.follow("tasks/authentication.md", "Repair an ACL that locks you out")
+        zk.sync("/")
+        zk.get("/app")
+        for page in ("tasks/tls.md", "tasks/authentication.md"):
+            assert "1 client would be shut out" in failure(reader, block(page, "zk top"))
+
+    reader.run(block("tasks/authentication.md", "alsoAccept: [ZkNode]}"))
+    assert "failed to authenticate" in failure(reader, block("tasks/authentication.md", "ls /\n"))
+    reader.run(block("tasks/tls.md", "plaintext: false"))
+    assert "ConnectionLoss" in failure(reader, block("tasks/tls.md", "ls /\n"))
+    assert "super: administrator" in reader.run(block("tasks/authentication.md", "zk cli zoo whoami"))
+    assert "open" not in zoo.status()
+
+
 def test_own_certificates_turn_on_tls_and_the_ca_changes_without_a_restart(reader, namespace):
     zoo = ZkEnsemble(namespace).apply().wait_rolled_out()
     reader.follow("tasks/tls.md", "Your own certificates")
-    assert reader.follow("tasks/tls.md", "Check that TLS is on").endswith("-tls3")
-    assert "x509: CN=my-app" in reader.follow("tasks/tls.md", "Connect a client")
+    assert reader.follow("tasks/tls.md", "Wait for a change between the members").endswith("-tls3")
+    assert "x509: CN=my-app" in reader.follow("tasks/tls.md", "Connect a client with a certificate")
 
     restarts = zoo.restarted()
     rotate_the_ca(reader, zoo)
@@ -71,9 +95,8 @@ def test_own_certificates_turn_on_tls_and_the_ca_changes_without_a_restart(reade
     reader.run(block("tasks/tls.md", "plaintext: false"))
     assert "ConnectionLoss" in failure(reader, block("tasks/tls.md", "ls /\n"))
 
-    (reader.folder / "jaas.conf").write_text(block("tasks/authentication.md", "user_admin"))
-    reader.run(block("tasks/authentication.md", "--from-file=jaas.conf\n") + block("tasks/authentication.md", "Certificate]"))
-    assert "x509: CN=my-app" in reader.follow("tasks/tls.md", "Connect a client")
+    reader.run(block("tasks/authentication.md", "Certificate]"))
+    assert "x509: CN=my-app" in reader.follow("tasks/tls.md", "Connect a client with a certificate")
 
 
 def test_sasl_admits_users_refuses_anonymous_clients_and_takes_a_new_password(reader, namespace):

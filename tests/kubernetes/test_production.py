@@ -9,19 +9,17 @@ import sys
 import threading
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
 
 import pytest
 import yaml
 from zkharness import java
-from zkharness.certificates import Authority
 from zkharness.chdb import KEEPER_MAP, Chdb, QueryError
 from zkharness.chroots import READY, credentials, expect, node
 from zkharness.clients import client
 from zkharness.kubernetes import Namespace, host_address, secret
 from zkharness.places import REPO
 from zkharness.policies import connects, enforced, this_machine
-from zkharness.production import EXAMPLES, production_secrets, zones_and_fast_disks
+from zkharness.production import EXAMPLES, bucket_secret, zones_and_fast_disks
 from zkharness.proxy import Proxy
 from zkharness.resources import ZkEnsemble, merged
 from zkharness.s3 import S3
@@ -34,14 +32,16 @@ SMALL = {"replicas": 3, "resources": {"requests": {"cpu": "100m"}}, "rollout": {
 class Site:
     """The ensemble and its applications. They run on this machine, so they reach the Service by its address."""
 
-    def __init__(self, namespace: Namespace, folder: Path, authority: Authority) -> None:
-        self.namespace, self.folder, self.authority = namespace, folder, authority
+    def __init__(self, namespace: Namespace, folder: Path) -> None:
+        self.namespace, self.folder = namespace, folder
+        # The CA from the first start. No client gets a later one.
+        self.ca = ""
         self.zoo = ZkEnsemble(namespace, "production")
         self.inserted: set[str] = set()
         self.failures: list[str] = []
 
     def proxy(self) -> Proxy:
-        properties = ("client.secure=true", "ssl.hostnameVerification=false", f"ssl.trustStore.location={self.authority.trust['pem']}")
+        properties = ("client.secure=true", "ssl.hostnameVerification=false", f"ssl.trustStore.location={self.ca}")
         return Proxy(self.folder, f"{self.zoo.address().partition(':')[0]}:2281", *(f"-Dzookeeper.{one}" for one in properties))
 
     def clickhouse(self, proxy: Proxy) -> Chdb:
@@ -92,15 +92,13 @@ def upgrade(site: Site) -> None:
     site.zoo.apply(version="next").wait_restarted(3, 300)
 
 
-def renew_certificate(site: Site) -> None:
-    renewed = production_secrets(site.namespace, site.authority)[0]
-    site.namespace.apply(renewed)
-    shown = ssl.PEM_cert_to_DER_cert((site.authority.directory / "production.crt").read_text())
+def replace_ca(site: Site) -> None:
+    def shown() -> set[str]:
+        return {ssl.get_server_certificate((pod["status"]["podIP"], 2281), timeout=10) for pod in site.zoo.pods().values()}
 
-    def is_shown(pod: dict[str, Any]) -> bool:
-        return ssl.PEM_cert_to_DER_cert(ssl.get_server_certificate((pod["status"]["podIP"], 2281), timeout=10)) == shown
-
-    wait_until(lambda: all(map(is_shown, site.zoo.pods().values())), 180, "each member has the new certificate", pause_s=2)
+    before = shown()
+    site.zoo.annotate("replace-ca", "now")
+    wait_until(lambda: shown().isdisjoint(before), 180, "each member has the new certificate", pause_s=2)
 
 
 def change_password(site: Site) -> None:
@@ -122,7 +120,7 @@ def diverge(site: Site) -> None:
     assert wait_until(lambda: wrong.corrupt_memory(b"in-memory-a", b"in-memory-b"), 10, "the member has the node")
     # The wrong member must not be the one that takes this write.
     leader = site.zoo.pods()[site.zoo.leader()]["status"]["podIP"]
-    with client(f"{leader}:2281", use_ssl=True, ca=site.authority.trust["pem"], auth_data=[("digest", "curator:second")]) as zk:
+    with client(f"{leader}:2281", use_ssl=True, ca=site.ca, auth_data=[("digest", "curator:second")]) as zk:
         zk.set("/curator/in-memory-a", b"shows the difference")
     site.zoo.wait_resynced(wrong.pod)
 
@@ -137,12 +135,12 @@ def restore(site: Site) -> None:
 
 @pytest.mark.timeout(1500)
 def test_planned_steps_close_no_connection_and_nothing_loses_a_write(operator: object, namespace: Namespace, tmp_path: Path) -> None:
-    site = Site(namespace, tmp_path, Authority(tmp_path))
+    site = Site(namespace, tmp_path)
     with zones_and_fast_disks(namespace), enforced(namespace), S3(tmp_path, host_address()) as s3:
         site.zoo.spec = merged(yaml.safe_load((EXAMPLES / "production.yaml").read_text())["spec"], SMALL | {"backup": {"endpointURL": s3.url}, "config": NO_CHECK_OF_MEMORY})
         site.zoo.spec["networkPolicy"]["clients"].append(this_machine())
-        namespace.apply(*production_secrets(namespace, site.authority), secret("curator-zookeeper", {"username": "curator", "password": "first"}))
-        site.zoo.apply().wait_rolled_out()
+        namespace.apply(bucket_secret(), secret("curator-zookeeper", {"username": "curator", "password": "first"}))
+        site.ca = site.zoo.apply().wait_rolled_out().ca_file(tmp_path)
         for name in ("clickhouse", "curator"):
             namespace.apply(node(name, f"/{name}", ensemble="production", reclaimPolicy="Retain", limits={"requestsPerSecond": 2000, "sessions": 10}))
             expect(namespace, READY, name)
@@ -154,7 +152,7 @@ def test_planned_steps_close_no_connection_and_nothing_loses_a_write(operator: o
         with site.proxy() as first, site.proxy() as second, site.clickhouse(first) as database, site.curator(second) as reports:
             database.sql(KEEPER_MAP[0])
             with site.inserting(database):
-                for step in (upgrade, renew_certificate, change_password, undelete):
+                for step in (upgrade, replace_ca, change_password, undelete):
                     step(site)
                 sidecar = namespace.kubectl("logs", "deployment/application", "-c", "zk-proxy")
                 for log in (first.log.read_text(), second.log.read_text(), sidecar):

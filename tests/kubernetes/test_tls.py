@@ -50,7 +50,7 @@ def settings(namespace, pod):
 
 
 @pytest.mark.timeout(600)
-def test_a_running_ensemble_comes_to_tls_while_clients_write(operator, namespace, tmp_path):
+def test_a_running_ensemble_comes_to_the_ca_of_a_user_while_clients_write(operator, namespace, tmp_path):
     authority = Authority(tmp_path)
     names = (f"DNS:*.zoo-headless.{namespace.name}.svc.cluster.local", f"DNS:zoo.{namespace.name}.svc")
     files = authority.secret(authority.issue("zoo", hosts=names))
@@ -63,8 +63,8 @@ def test_a_running_ensemble_comes_to_tls_while_clients_write(operator, namespace
         options = certificates.options(authority, identity)
         with writing(secure_address(namespace), 1, "secure", **options) as protected:
             zoo.apply(tls={"quorum": {"secretName": SECRET}}).wait_rolled_out(600)
-    # Once for the port of clients, and three times on the way to TLS between members.
-    assert len(zoo.restarted()) == 12
+    # Once for the port of clients, and twice on the way from the operator's CA.
+    assert len(zoo.restarted()) == 9
     assert_nothing_lost(zoo.address(), [writer.history for writer in plain + protected])
     pods = zoo.pods()
     leader = pods[zoo.leader()]["status"]["podIP"]

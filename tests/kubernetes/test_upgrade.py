@@ -8,12 +8,15 @@ import pytest
 import yaml
 from zkharness import tools
 from zkharness.charts import CHART, Release
-from zkharness.kubernetes import kubectl
+from zkharness.clients import client
+from zkharness.kubernetes import host_address, kubectl
 from zkharness.manual import block
 from zkharness.operators import CRD
 from zkharness.places import RELEASES, REPO
 from zkharness.policies import enforced, visitor, wait_reach
+from zkharness.reader import Reader
 from zkharness.resources import ZkEnsemble
+from zkharness.s3 import S3
 from zkharness.servers import wait_until
 from zkharness.writers import assert_nothing_lost, writing
 
@@ -49,7 +52,7 @@ def release(ensemble):
     return ensemble.status()["rollout"].get("lastCompletedRelease")
 
 
-@pytest.mark.timeout(600)
+@pytest.mark.timeout(1200)
 def test_a_new_operator_changes_one_ensemble_at_a_time_and_none_that_names_its_version(commit, crd, namespace):
     """Fault: all ensembles of a cluster were restarted at once."""
     watch = f"watchNamespaces={{{namespace.name}}}"
@@ -62,11 +65,11 @@ def test_a_new_operator_changes_one_ensemble_at_a_time_and_none_that_names_its_v
 
     with writing(changed[0].address(), 1) as writers, writing(pinned.address(), 1) as others:
         Release(namespace, tags(commit, "")).put(CHART, "--reuse-values")
-        wait_until(lambda: all(release(ensemble) != before for ensemble in changed), 300, "both have the new template", pause_s=0.5)
+        wait_until(lambda: all(release(ensemble) != before for ensemble in changed), 600, "both have the new template", pause_s=0.5)
         for ensemble in changed:
             ensemble.wait_rolled_out()
         first, second = sorted(map(ZkEnsemble.restart_times, changed))
-        assert {len(first), len(second)} == {1, 3} and first[-1] < second[0], (first, second)
+        assert {len(first), len(second)} == {3, 9} and first[-1] < second[0], (first, second)
         assert {pod["metadata"]["uid"] for pod in pinned.pods().values()} == pods
         # A release is a version and the hash of its template. If only the image is new, a pinned ensemble lacks nothing.
         is_new = not (before or "").endswith(release(changed[0]).rpartition("-")[2])
@@ -74,15 +77,15 @@ def test_a_new_operator_changes_one_ensemble_at_a_time_and_none_that_names_its_v
         assert ("comes with the next rollout" in pinned.condition("Progressing")["message"]) == is_new
         # Only the user starts the upgrade of a pinned server.
         pinned.apply(version=None)
-        pinned.wait_restarted(3)
+        pinned.wait_restarted(9, 300)
     assert release(pinned) == release(changed[0])
     assert {pod["spec"]["containers"][0]["image"].rpartition(":")[2] for pod in pinned.pods().values()}.isdisjoint({commit})
     assert_nothing_lost(changed[0].address(), [writer.history for writer in writers])
     assert_nothing_lost(pinned.address(), [writer.history for writer in others])
 
 
-@pytest.mark.timeout(900)
-def test_helm_goes_back_to_the_previous_operator_and_its_server(commit, crd, namespace):
+@pytest.mark.timeout(1200)
+def test_helm_goes_back_to_the_previous_operator_and_its_server(commit, crd, namespace, tmp_path):
     installed = Release(namespace)
     installed.put(tools.released(commit) / "charts/zk-operator", f"--set=watchNamespaces={{{namespace.name}}}", f"--set={tags(commit, commit)}")
     zoo = ZkEnsemble(namespace).apply().wait_rolled_out()
@@ -92,9 +95,14 @@ def test_helm_goes_back_to_the_previous_operator_and_its_server(commit, crd, nam
 
     old = images()
     try:
-        with writing(zoo.address(), 1) as writers:
+        with S3(tmp_path, host_address()) as s3, writing(zoo.address(), 1) as writers:
             installed.put(CHART, "--reuse-values", f"--set={tags(commit, '')}")
             wait_until(lambda: images().isdisjoint(old), 200, "all members run the new server", pause_s=0.5)
+            zoo.wait_restarted(9, 300)
+            assert "members without TLS" not in zoo.status()["open"] and "super: administrator" in namespace.zk("cli", "zoo", "whoami")
+
+            first_ca = zoo.apply(tls={"client": {}}).wait_rolled_out().ca_file(tmp_path)
+            Reader(tmp_path, s3, namespace).run(block("tasks/upgrade.md", "zoo-client-tls"))
             zoo.wait_rolled_out()
             # A session of this time has a secret password.
             wait_until(lambda: "guessable session passwords" not in zoo.status()["open"], 60, "the members use their secret", pause_s=0.5)
@@ -108,7 +116,10 @@ def test_helm_goes_back_to_the_previous_operator_and_its_server(commit, crd, nam
                 zoo.wait_rolled_out()
             writers = [*writers, *later]
             installed.type(block("tasks/upgrade.md", "helm rollback"))
+            wait_until(lambda: "-tls" not in zoo.status()["rollout"]["revision"], 400, "the previous operator turns TLS off", pause_s=0.5)
             zoo.wait_rolled_out()
+        with client(zoo.address().replace("2181", "2281"), use_ssl=True, ca=first_ca) as zk:
+            assert zk.exists("/")
         assert_nothing_lost(zoo.address(), [writer.history for writer in writers])
     finally:
         # The other tests of this cluster need the present definitions.

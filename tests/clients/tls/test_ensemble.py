@@ -66,14 +66,14 @@ class Local:
             raise AssertionError(f"{error}\n{self.log.read_text()[-8000:]}") from None
 
     def wait_for_other_than(self, members):
-        """Waits until all members run another template than `members` did, and none that speaks TLS with the others."""
+        """Waits until all members run another template than `members` did, and returns them."""
         before = members[0]["revision"]
 
         def there():
-            revision = self.wait_for("")[0]["revision"]
-            return revision != before and "-tls" not in revision
+            present = self.wait_for("")
+            return present[0]["revision"] != before and present
 
-        wait_until(there, 200, f"every member at another template than {before}", pause_s=0.3)
+        return wait_until(there, 200, f"every member at another template than {before}", pause_s=0.3)
 
     def stop(self):
         self.process.terminate()
@@ -111,16 +111,16 @@ def refuses_plain(port):
 
 
 @pytest.mark.full
-def test_a_running_ensemble_comes_to_tls_and_back_while_clients_write(local, tmp_path, authority, client_store):
+def test_a_running_ensemble_comes_to_the_ca_of_a_user_and_back_while_clients_write(local, tmp_path, authority, client_store):
     first = local.wait_for("")
     put(tmp_path / "zoo-tls", authority.secret(authority.issue("zoo")))
     secure = certificates.options(authority, client_store)
     with writing(local.hosts, 1) as plain:
         local.say(tls=CLIENT)
-        local.wait_for_other_than(first)
+        second = local.wait_for_other_than(first)
         with writing(local.ports(SECURE), 1, "secure", **secure) as protected:
             local.say(tls=CLIENT | BETWEEN_MEMBERS)
-            members = local.wait_for("-tls3")
+            members = local.wait_for_other_than(second)
             for port in (local.base + ELECTION, local.base + ELECTION + 1):
                 assert refuses_plain(port) and shown(port, authority, client_store)
             leader = next(index for index, member in enumerate(members) if member["role"] == "leader")
@@ -134,6 +134,17 @@ def test_a_running_ensemble_comes_to_tls_and_back_while_clients_write(local, tmp
             local.say(tls=CLIENT)
             local.wait_for_other_than(members)
     assert_nothing_lost(local.hosts, [writer.history for writer in plain + protected])
+
+
+def test_members_speak_tls_by_default_and_clients_get_it_without_a_file(local, tmp_path):
+    first = local.wait_for("-tls3")
+    assert all(refuses_plain(local.base + ELECTION + member) for member in range(3))
+
+    local.say(tls={"client": {"plaintext": False}})
+    local.wait_for_other_than(first)
+    with client(local.ports(SECURE), use_ssl=True, ca=str(tmp_path / "data/zoo.tls-acts/ca.crt")) as zk:
+        assert zk.exists("/")
+    assert (tmp_path / "data/zoo.tls-acts").stat().st_mode & 0o077 == 0
 
 
 def test_clients_log_in_as_the_secret_says(local, tmp_path):

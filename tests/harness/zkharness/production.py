@@ -4,9 +4,7 @@ import contextlib
 from collections.abc import Iterator
 
 from .aliases import Json
-from .certificates import Authority
 from .kubernetes import Namespace, host_address, kubectl, secret
-from .manual import block
 from .places import REPO
 from .s3 import KEYS
 
@@ -29,13 +27,6 @@ def zones_and_fast_disks(namespace: Namespace) -> Iterator[None]:
         kubectl("delete", "storageclass", "fast")
 
 
-def production_secrets(namespace: Namespace, authority: Authority) -> tuple[Json, ...]:
-    """The Secrets that the head of the example names. The users are those of docs/tasks/authentication.md."""
-    headless = f"production-headless.{namespace.name}.svc.cluster.local"
-    names = (f"DNS:*.{headless}", f"DNS:{headless}", f"DNS:production.{namespace.name}.svc")
-    users = block("tasks/authentication.md", "user_admin")
-    return (
-        secret("production-tls", authority.secret(authority.issue("production", hosts=names))),
-        secret("production-users", {"jaas.conf": users}),
-        secret("s3", {"ACCESS_KEY_ID": KEYS["accessKeyId"], "SECRET_ACCESS_KEY": KEYS["secretAccessKey"], "REGION": "us-east-1"}),
-    )
+def bucket_secret() -> Json:
+    """The Secret that the head of the example names."""
+    return secret("s3", {"ACCESS_KEY_ID": KEYS["accessKeyId"], "SECRET_ACCESS_KEY": KEYS["secretAccessKey"], "REGION": "us-east-1"})

@@ -2,6 +2,8 @@
 
 import json
 import re
+from base64 import b64decode
+from pathlib import Path
 from typing import Self, Unpack
 
 from .aliases import Json
@@ -125,6 +127,17 @@ class ZkEnsemble:
         dns_address()
         addresses: str = self.status()["connectionString"]
         return addresses
+
+    def ca_file(self, folder: Path) -> str:
+        """Saves the CA that the operator publishes now, and returns the name of the file."""
+        file = folder / f"{self.name}-ca.crt"
+        file.write_text(self.namespace.get("configmap", f"{self.name}.ca")["data"]["ca.crt"])
+        return str(file)
+
+    def administrator(self) -> list[tuple[str, str]]:
+        """The `auth_data` of the administrator."""
+        data = self.namespace.get("secret", f"{self.name}.admin-acts")["data"]
+        return [("digest", ":".join(b64decode(data[key]).decode() for key in ("username", "password")))]
 
     def host(self, pod: str) -> str:
         return f"{pod}.{self.name}-headless.{self.namespace.name}.svc.cluster.local"
