@@ -130,6 +130,9 @@ def test_a_marked_secret_is_found_nowhere(namespace: Namespace, elsewhere: Names
             texts |= {f"report of {name}: {file}": text for file, text in files.items()}
     tokens = [b64decode(one.namespace.get("secret", f"{one.name}-acts")["data"]["token"]).decode() for one in (zoo, beside, namesake)]
     keys = [key.splitlines()[5] for key in (tls["tls.key"], json.loads(google_keys["applicationCredentials"])["private_key"])]
+    tokens.append(zoo.administrator()[0][1].partition(":")[2])
+    own_ca = json.loads(b64decode(beside.namespace.get("secret", f"{beside.name}.tls-acts")["data"]["ca.json"]))
+    keys += [own_ca[part]["key"].splitlines()[2] for part in ("authority", "identity")]
     assert leaks(texts, [MARK, *tokens, *keys]) == []
     assert leaks(own | {"names": " ".join(own)}, [OTHER]) == []
     # The search had something to find, and the report is still of use.

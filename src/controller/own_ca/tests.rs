@@ -227,3 +227,18 @@ fn mistakes_of_a_user_or_a_clock_leave_the_members_a_usable_certificate() {
     let clone = CaRequest { ensemble: "other/zoo".to_owned(), ..request() };
     assert_eq!(CaRecord::read(files[RECORD].as_bytes(), &clone), None);
 }
+
+/// A record that does not open would cost the ensemble its CA. The sample is from just after a replacement.
+#[test]
+fn the_first_stored_form_opens_and_its_key_still_signs() {
+    let request = CaRequest { ensemble: "/zoo".to_owned(), ..request() };
+    let stored = CaRecord::read(include_bytes!("sample.json"), &request).expect("a record");
+    let previous = stored.previous_authority().expect("the previous CA").certificates.clone();
+
+    let moment = Moment { now: later(stored.issued_at, YEAR), delay: DELAY };
+    let next =
+        CaRecord::next(Some(stored.clone()), &request, &UserAuthorities::new(), moment).expect("a record");
+    for trusted in [&previous, &stored.authority.certificate] {
+        assert!(verifies(trusted, &next.files()[CERTIFICATE], MEMBER, moment.now));
+    }
+}

@@ -337,3 +337,12 @@ class Connection:
     def close(self) -> None:
         """Closes the connection; the session stays until it expires or is closed by a request."""
         self.socket.close()
+
+
+def javas_password(session: int) -> bytes:
+    """The password that Java ZooKeeper derives from the id of a session, with `java.util.Random`."""
+    state, password = (session ^ 0xB3415C00 ^ 0x5DEECE66D) & (1 << 48) - 1, b""
+    for _ in range(4):
+        state = (state * 0x5DEECE66D + 0xB) & (1 << 48) - 1
+        password += struct.pack("<I", state >> 16)
+    return password

@@ -4,7 +4,6 @@ import contextlib
 import json
 import shutil
 import stat
-import struct
 import subprocess
 
 import pytest
@@ -13,19 +12,12 @@ from zkharness.places import RELEASES
 from zkharness.ports import free_port
 from zkharness.servers import JAVA, Member, wait_until
 from zkharness.variants import slow
+from zkharness.wire import javas_password
 
 OURS = servers.implementation()
 FILE = "session-secret"
 TIMEOUT_MS = 120_000
 PATIENT = {"maxSessionTimeout": TIMEOUT_MS}
-
-
-def javas_password(session):
-    state, password = (session ^ 0xB3415C00 ^ 0x5DEECE66D) & (1 << 48) - 1, b""
-    for _ in range(4):
-        state = (state * 0x5DEECE66D + 0xB) & (1 << 48) - 1
-        password += struct.pack("<I", state >> 16)
-    return password
 
 
 class Owner:
