@@ -145,6 +145,8 @@ pub struct Lineage {
     pub snapshots: BTreeMap<Zxid, Fingerprint>,
     /// The member has last served with other voters. Those voters may still serve.
     pub has_other_voters: bool,
+    /// A person has let these files serve without those voters, as a copy that never joins them.
+    pub is_detached: bool,
 }
 
 /// Equal trees have equal fingerprints on each member.

@@ -254,6 +254,24 @@ def test_a_voter_from_before_the_file_initialize_undoes_no_write(hosts, disk):
     assert only_copies_of(hosts[3], "older")
 
 
+def test_a_voter_from_before_the_file_initialize_does_not_win_a_tie(hosts):
+    """Fault: both logs ended at the same zxid, so the voter with the highest id won."""
+    hosts.start()
+    hosts.write("old")
+    hosts.stop()
+    hosts.run(f'{MOVE_AWAY}; touch "$DIR/initialize"', 1, 2)
+    hosts.start(1, 2)
+    hosts.write("new")
+    hosts.stop()
+
+    hosts.run('rm -r "$DIR/version-2"', 2)
+    boot(hosts, 1, 2, 3)
+    assert_no_service(hosts)
+    trust(hosts[2])
+    hosts.wait_ready()
+    assert all(member.nodes() == {"new"} for member in hosts.members)
+
+
 @pytest.mark.parametrize(("remedy", "autocreate"), [("restore", "true"), ("trust", "true"), ("trust", "false")])
 def test_emptied_voters_wait_for_an_observer_that_has_the_data(tmp_path, remedy, autocreate):
     with Hosts(tmp_path, OURS, size=4) as hosts:
@@ -313,6 +331,37 @@ def test_a_member_does_not_run_standalone_beside_the_other_voters(hosts):
     for _ in range(2):
         hosts.start(1, 2)
         assert [member.nodes() for member in hosts.some(1, 2)] == [{"old", "since"}, {"old"}]
+        hosts.stop()
+
+
+@pytest.mark.parametrize("others", ["old", "new"])
+def test_a_copy_that_has_served_standalone_joins_other_voters_only_as_a_person_says(hosts, others):
+    """Fault: its log was the longest of the epoch, so it won the election, and undid the writes of two intact members."""
+    hosts.start()
+    hosts.write("old")
+    time.sleep(1)  # members learn the voters from a PING, which comes once in a tick
+    hosts.stop(1)
+    hosts[1].shell("cp zoo.cfg member.cfg; sed -i '/^server\\./d' zoo.cfg; zk-server trust zoo.cfg")
+    hosts.start(1)
+    for member, names in ((hosts[1], ("solo", "more", "most")), (hosts[2], ("theirs",))):
+        with client(member.address) as zk:
+            for name in names:
+                zk.create(f"/old/{name}")
+    hosts.stop()
+
+    hosts[1].shell("cp member.cfg zoo.cfg")
+    assert hosts[1].launch().process.wait(READY_TIMEOUT_S) == 2
+    assert "have served standalone as a copy" in hosts[1].said()
+    if others == "old":
+        hosts.run(MOVE_AWAY, 1)
+    else:
+        hosts.run(MOVE_AWAY, 2, 3)
+        hosts[1].shell("zk-server trust zoo.cfg")
+
+    for _ in range(2):
+        hosts.start()
+        with client(hosts[1].address) as zk:
+            assert ("theirs" if others == "old" else "most") in zk.get_children("/old")
         hosts.stop()
 
 

@@ -71,9 +71,10 @@ impl Peer {
     }
 }
 
-/// Whether the history of `candidate` would win against that of `later`, although it existed before that one began empty.
+/// Whether the history of `candidate` could win against that of `later`, although it existed before that one began empty. At equal
+/// positions, as after the same script has filled both ensembles, the higher id wins.
 fn would_undo(candidate: HistoryReport, later: HistoryReport) -> bool {
     let times = candidate.began_by_ms.zip(later.began_by_ms);
     let is_older = times.is_some_and(|(candidate_ms, later_ms)| candidate_ms < later_ms);
-    later.began_empty && is_older && candidate.last_acked > later.last_acked
+    later.began_empty && is_older && candidate.last_acked >= later.last_acked
 }

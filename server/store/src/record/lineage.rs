@@ -22,8 +22,8 @@
 //! time is in milliseconds since 1970. It is `i64::MIN` if unknown, as for an epoch whose beginning the member got only within
 //! a snapshot.
 //!
-//! A *trailer* follows: 1 if [`Lineage::has_other_voters`] and else 0, and a CRC-32 of the whole file up to there. A file without
-//! an intact trailer reads as 0.
+//! A *trailer* follows: the sum of 1 for [`Lineage::has_other_voters`] and 2 for [`Lineage::is_detached`], and a CRC-32 of the whole
+//! file up to there. A file without an intact trailer reads as 0.
 
 use zk_jute::epochs::{Fingerprint, HistoryPoint, Lineage};
 use zk_jute::{Reader, ServerId, Zxid};
@@ -38,8 +38,8 @@ use crate::store::Store;
 const UNKNOWN_TIME: i64 = i64::MIN;
 
 fn encode(lineage: &Lineage) -> Vec<u8> {
-    let flag = i64::from(lineage.has_other_voters);
-    with_checksum(&[&encode_tables(lineage)[..], &flag.to_be_bytes()].concat())
+    let flags = i64::from(lineage.has_other_voters) + 2 * i64::from(lineage.is_detached);
+    with_checksum(&[&encode_tables(lineage)[..], &flags.to_be_bytes()].concat())
 }
 
 fn with_checksum(body: &[u8]) -> Vec<u8> {
@@ -77,9 +77,13 @@ fn decode(bytes: &[u8]) -> Option<Lineage> {
 
     // Encoding it again checks the counts and the checksum. The file is overwritten in place, so the end of a longer one may
     // follow.
-    let mut lineage = Lineage { epochs, match_zxids, snapshots, has_other_voters: true };
-    lineage.has_other_voters = bytes.starts_with(&encode(&lineage));
-    bytes.starts_with(&encode_tables(&lineage)).then_some(lineage)
+    let tables = Lineage { epochs, match_zxids, snapshots, ..Lineage::default() };
+    let with_flag = [
+        Lineage { has_other_voters: true, ..tables.clone() },
+        Lineage { is_detached: true, ..tables.clone() },
+    ];
+    let flagged = with_flag.into_iter().find(|lineage| bytes.starts_with(&encode(lineage)));
+    flagged.or_else(|| bytes.starts_with(&encode_tables(&tables)).then_some(tables))
 }
 
 /// Reads the lineage. It is empty if the file is missing or damaged.
@@ -100,19 +104,21 @@ impl<D: Disk> Store<D> {
         let _ = file.and_then(|mut file| file.write_at(0, &self.encode_lineage(lineage)));
     }
 
-    /// Lets the files of a member serve without its other voters, as a person asks with `zk-server trust`. Returns false if they
-    /// need no such permission.
+    /// Lets the files of a member serve standalone, or such files serve in an ensemble again, as a person asks with `zk-server trust`.
+    /// Returns false if they need no such permission.
     ///
     /// # Errors
     /// The file cannot be written.
-    pub fn detach_from_voters(&self) -> Result<bool, StoreError> {
+    pub fn permit_change_of_mode(&self) -> Result<bool, StoreError> {
         let lineage = read(&self.disk, &self.layout);
-        if self.cfg.asks_voters || !lineage.has_other_voters {
+        let is_refused = if self.cfg.asks_voters { lineage.is_detached } else { lineage.has_other_voters };
+        if !is_refused {
             return Ok(false);
         }
 
-        let detached = encode(&Lineage { has_other_voters: false, ..lineage });
-        files::write_whole(&self.disk, &self.layout.in_snap_dir(LINEAGE), &detached)?;
+        let permitted =
+            encode(&Lineage { has_other_voters: false, is_detached: !self.cfg.asks_voters, ..lineage });
+        files::write_whole(&self.disk, &self.layout.in_snap_dir(LINEAGE), &permitted)?;
         Ok(true)
     }
 
@@ -174,7 +180,11 @@ mod tests {
             match_zxids: [(ServerId(2), Zxid(4))].into(),
             snapshots,
             has_other_voters: true,
+            is_detached: false,
         };
+        let detached = Lineage { has_other_voters: false, is_detached: true, ..lineage.clone() };
+        assert_eq!(decode(&encode(&detached)), Some(detached));
+
         let bytes = encode(&lineage);
         let numbers = [2, 1, 1, 0, i64::MIN, 0x1_0000_0005, 9, 2, 4, 3, 7, -1];
         assert_eq!(bytes[..96], numbers.map(i64::to_be_bytes).concat());

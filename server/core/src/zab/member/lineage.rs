@@ -28,6 +28,8 @@ pub(crate) struct LineageTracker {
     match_zxids: BTreeMap<ServerId, Zxid>,
     /// See [`Lineage::has_other_voters`].
     has_other_voters: bool,
+    /// See [`Lineage::is_detached`].
+    is_detached: bool,
     snapshots: BTreeMap<Zxid, Fingerprint>,
     /// See [`Self::record_changed_snapshot`].
     wrong_before: Zxid,
@@ -41,6 +43,7 @@ impl LineageTracker {
     pub(super) fn loaded(&mut self, lineage: &Lineage) {
         self.match_zxids = lineage.match_zxids.clone();
         self.has_other_voters = lineage.has_other_voters;
+        self.is_detached = lineage.is_detached;
         self.snapshots = lineage.snapshots.clone();
         self.written = Arc::new(lineage.clone());
         self.wrong_before = Zxid::ZERO;
@@ -80,7 +83,13 @@ impl LineageTracker {
 
     fn lineage(&self, epochs: EpochTable) -> Lineage {
         let (match_zxids, snapshots) = (self.match_zxids.clone(), self.snapshots.clone());
-        Lineage { epochs, match_zxids, snapshots, has_other_voters: self.has_other_voters }
+        Lineage {
+            epochs,
+            match_zxids,
+            snapshots,
+            has_other_voters: self.has_other_voters,
+            is_detached: self.is_detached,
+        }
     }
 
     /// Takes the match zxids that a leader names. A voter that it does not name keeps its earlier one, or gets zero. A member
@@ -95,6 +104,11 @@ impl LineageTracker {
         let known = |voter| self.match_zxids.get(&voter).copied().unwrap_or(Zxid::ZERO);
         self.match_zxids = quorum.voters().into_iter().map(|voter| (voter, known(voter))).collect();
         self.has_other_voters = self.match_zxids.keys().any(|voter| *voter != me);
+        self.is_detached = false;
+    }
+
+    pub(crate) const fn is_detached(&self) -> bool {
+        self.is_detached
     }
 
     pub(crate) const fn has_other_voters(&self) -> bool {
