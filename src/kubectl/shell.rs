@@ -8,7 +8,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 use zk_crd::{ClientAuth, MemberState, ZkEnsemble};
 use zk_plan::template::objects::{CONTAINER, has_administrator};
-use zk_plan::{ADMINISTRATOR_DIR, PASSWORD_KEY, Role, users_secret};
+use zk_plan::{ADMINISTRATOR_DIR, PASSWORD_KEY, Role, SUPER_PASSWORD_FILE, users_secret};
 use zk_text::Lines;
 
 use super::cli::Scope;
@@ -94,7 +94,7 @@ fn login_flags(ensemble: &ZkEnsemble, pod: &Pod) -> Vec<String> {
     let mut flags = Vec::new();
     if has_administrator(pod) {
         let file = format!("{ADMINISTRATOR_DIR}/{PASSWORD_KEY}");
-        flags.push(format!("-Dzookeeper.DigestAuthenticationProvider.superPasswordFile={file}"));
+        flags.push(format!("-Dzookeeper.{SUPER_PASSWORD_FILE}={file}"));
     }
 
     // A server of 0.4.0, which `spec.version` can pin, has no administrator, and admits only a SASL user.

@@ -108,7 +108,7 @@ pub use crate::template::secrets::{
 };
 pub use crate::template::server_image::ServerImage;
 pub use crate::template::transition::{TransitionLevel, TransitionStage};
-pub use crate::template::zoo_cfg::{pod_directories, zoo_cfg};
+pub use crate::template::zoo_cfg::{SUPER_PASSWORD_FILE, pod_directories, zoo_cfg};
 
 /// The objects that should exist, the steps to take now, and the status to publish.
 #[derive(Clone, Debug)]

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use zk_crd::ZkEnsemble;
-use zk_plan::{AUTHORITY, Address, Layout, Objects, client_secret};
+use zk_plan::{AUTHORITY, Address, Layout, Objects, SUPER_PASSWORD_FILE, client_secret};
 
 /// The command for the command line client. It is in the directory of this program, or in a directory of `$PATH`.
 fn shell() -> String {
@@ -27,6 +27,10 @@ pub(super) fn text(ensemble: &ZkEnsemble, file: &Path, layout: &Layout, objects:
         let directory = layout.secret_directory(&secret).unwrap_or_default();
         secure = format!("\n    with TLS   {servers}\n    CA         {directory}/{AUTHORITY}");
     }
+    let mut login = String::new();
+    if ensemble.spec.auth.as_ref().is_some_and(|auth| auth.required) {
+        login = format!(" -Dzookeeper.{SUPER_PASSWORD_FILE}={}", layout.token_file().unwrap_or_default());
+    }
     let first = addresses.first().copied();
     let (client, admin) = first.map_or((0, 0), |at| (at.client_port, at.admin_port));
     let root = match layout {
@@ -39,7 +43,7 @@ pub(super) fn text(ensemble: &ZkEnsemble, file: &Path, layout: &Layout, objects:
     admin      {admins}
     logs       {root}/{name}-ID/server.log
     try
-      {shell} -server {clients}
+      {shell} -server {clients}{login}
       python3 -c \"from kazoo.client import KazooClient as K; k = K('{clients}'); k.start(); print(k.get_children('/'))\"
       curl -s http://127.0.0.1:{admin}/commands/member
       echo srvr | nc 127.0.0.1 {client}

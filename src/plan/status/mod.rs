@@ -72,7 +72,7 @@ pub(crate) fn draft(
     let diagnosis = Diagnosis::new(context, decision, next.lost_writes.as_ref());
     let mut figures = figures(context, decision, next);
     figures.open = open::list(context, access);
-    figures.close_command = open::close_command(context.ensemble, access);
+    figures.close_command = open::close_command(context, access);
 
     let mut verdicts = conditions::verdicts(context, decision, &diagnosis);
     if context.observed.migrates(context.ensemble) {

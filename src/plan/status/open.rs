@@ -2,6 +2,7 @@
 
 use zk_crd::{ClientAuth, NextCommand, ZkEnsemble};
 
+use crate::layout::Layout;
 use crate::reconcilers::context::ReconcileContext;
 use crate::template::access::{Access, AccessLimit, strict};
 use crate::template::objects::is_called_by_old_servers;
@@ -13,7 +14,7 @@ const CLOSING_PATCH: &str = r#"{"spec":{"networkPolicy":{"mode":"Strict"}}}"#;
 /// What is open, each in a few words, from the network inwards.
 pub(super) fn list(context: &ReconcileContext<'_>, access: &Access) -> Vec<String> {
     let ReconcileContext { ensemble, observed, .. } = *context;
-    let mut open = open_ports(context, access);
+    let mut open = if has_network(context) { open_ports(context, access) } else { Vec::new() };
 
     let requires_tls = client_tls(ensemble).is_some_and(|tls| !tls.plaintext);
     if !requires_authentication(ensemble) {
@@ -60,6 +61,11 @@ fn gives_guessable_passwords(context: &ReconcileContext<'_>) -> bool {
     !has_answer && wanted != TransitionLevel::Required
 }
 
+/// Members on one machine listen only on its loopback address.
+fn has_network(context: &ReconcileContext<'_>) -> bool {
+    matches!(context.observed.layout, Layout::Cluster { .. })
+}
+
 fn open_ports(context: &ReconcileContext<'_>, access: &Access) -> Vec<String> {
     if let AccessLimit::LeftTo(rival) = &access.limit {
         return vec![format!("what the NetworkPolicy {rival} admits")];
@@ -94,10 +100,11 @@ fn admits_all_clients(limit: &AccessLimit) -> bool {
 }
 
 /// The patch that closes the client ports. None if the user has chosen a mode, or if the patch would not close them.
-pub(super) fn close_command(ensemble: &ZkEnsemble, access: &Access) -> Option<NextCommand> {
+pub(super) fn close_command(context: &ReconcileContext<'_>, access: &Access) -> Option<NextCommand> {
+    let ensemble = context.ensemble;
     let has_chosen = ensemble.spec.network_policy.mode.is_some();
     let would_close = admits_all_clients(&access.limit) && !admits_all_clients(&strict(ensemble));
-    if has_chosen || !would_close {
+    if has_chosen || !would_close || !has_network(context) {
         return None;
     }
 

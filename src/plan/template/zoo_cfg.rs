@@ -27,6 +27,9 @@ use crate::layout::{
 use crate::membership::{MemberId, Membership};
 use crate::planner_memory::Ensemble;
 
+/// The key of the file with the administrator's password. `zk-cli` takes it too.
+pub const SUPER_PASSWORD_FILE: &str = "DigestAuthenticationProvider.superPasswordFile";
+
 /// The defaults that every revision hashes, so they must not change. A user may override them in `spec.config`.
 ///
 /// This table and [`FIXED`] must not change. The revisions of all releases contain them, so a change would look like an
@@ -138,7 +141,9 @@ pub fn zoo_cfg(
     set(&mut text, "admin.serverAddress", layout.admin_bind());
     set(&mut text, "admin.serverPort", address.admin_port);
     if let Some(file) = layout.token_file() {
-        set(&mut text, "admin.actsTokenFile", file);
+        set(&mut text, "admin.actsTokenFile", &file);
+        // Neither leaves this machine, so one secret serves both.
+        set(&mut text, SUPER_PASSWORD_FILE, file);
     }
 
     if membership.observers.contains(&id) {
@@ -192,11 +197,7 @@ pub(crate) fn pod_settings(ensemble: &Ensemble, stage: TransitionStage, director
     }
     set(&mut text, "admin.serverPort", POD_ADMIN_PORT);
     set(&mut text, "admin.actsTokenFile", format!("{ACTS_DIR}/{TOKEN_KEY}"));
-    set(
-        &mut text,
-        "DigestAuthenticationProvider.superPasswordFile",
-        format!("{ADMINISTRATOR_DIR}/{PASSWORD_KEY}"),
-    );
+    set(&mut text, SUPER_PASSWORD_FILE, format!("{ADMINISTRATOR_DIR}/{PASSWORD_KEY}"));
 
     // In a migration, the members first observe the servers of another ensemble.
     for (key, value) in old_servers::settings(ensemble) {

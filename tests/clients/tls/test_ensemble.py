@@ -1,6 +1,7 @@
 """Applies `spec.tls` and `spec.auth` to a running ensemble with `zk-operator local`, while clients write."""
 
 import contextlib
+import re
 import socket
 import ssl
 import subprocess
@@ -145,6 +146,16 @@ def test_members_speak_tls_by_default_and_clients_get_it_without_a_file(local, t
     with client(local.ports(SECURE), use_ssl=True, ca=str(tmp_path / "data/zoo.tls-acts/ca.crt")) as zk:
         assert zk.exists("/")
     assert (tmp_path / "data/zoo.tls-acts").stat().st_mode & 0o077 == 0
+
+
+def test_required_authentication_admits_the_command_that_local_mode_suggests(local):
+    """Fault: local mode had no administrator, so its owner was shut out."""
+    first = local.wait_for("")
+    local.say(auth={"required": True}, observers=1)
+    local.wait_for_other_than(first)
+    found = wait_until(lambda: re.search(r"\S*zk-cli -server .* -D.*", local.log.read_text()), 30, "the command")
+    program = Path(servers.server_binary()).with_name("zk-cli")
+    assert "super: administrator" in subprocess.check_output([program, *found[0].split()[1:], "whoami"], text=True)
 
 
 def test_clients_log_in_as_the_secret_says(local, tmp_path):

@@ -97,6 +97,7 @@ dataDir=/data/zoo-101/data
 admin.serverAddress=127.0.0.1
 admin.serverPort=2291
 admin.actsTokenFile=/data/.acts-token
+DigestAuthenticationProvider.superPasswordFile=/data/.acts-token
 peerType=observer
 server.1=127.0.0.1:2381:2481:participant;127.0.0.1:2181
 server.101=127.0.0.1:2391:2491:observer;127.0.0.1:2191
