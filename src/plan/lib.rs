@@ -54,6 +54,7 @@ mod revision;
 pub mod status;
 mod step;
 pub mod template;
+pub mod tls_files;
 pub mod users;
 pub mod volumes;
 

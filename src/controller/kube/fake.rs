@@ -78,6 +78,12 @@ impl FakeApi {
         owned.map(|(path, _)| path.rsplitn(3, '/').take(2).collect::<Vec<_>>().join(" ")).collect()
     }
 
+    pub(super) fn event_reasons(&self) -> Vec<String> {
+        let all = self.objects.lock();
+        let events = all.iter().filter(|(path, _)| path.contains("/events/"));
+        events.filter_map(|(_, event)| Some(event["reason"].as_str()?.to_owned())).collect()
+    }
+
     /// A condition in the status that was published for `name`, as its status, reason and message.
     pub(super) fn condition(&self, name: &str, kind: &str) -> [String; 3] {
         let path = format!("/apis/zkensemble.dev/v1alpha1/namespaces/n/zkensembles/{name}");

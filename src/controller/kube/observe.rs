@@ -90,7 +90,7 @@ impl Cluster {
         // The last result outlasts a failed read, because it may have the only copy of the CA.
         let current =
             match unwatched.take_if(|before| !must_read_unwatched && before.is_current(ensemble, applied)) {
-                Some(before) => self.with_present_users(ensemble, before).await,
+                Some(before) => self.refresh_unwatched(ensemble, before).await,
                 None => self.read_unwatched(ensemble, applied, unwatched.as_ref()).await?,
             };
         let unwatched = unwatched.insert(current);
@@ -114,6 +114,7 @@ impl Cluster {
             missing_secrets: unwatched.missing_secrets.clone(),
             secrets: SecretContents {
                 users_fault: unwatched.users_fault.clone(),
+                tls_faults: unwatched.tls_faults.clone(),
                 certificates,
                 own_ca: unwatched.own_ca.state.clone(),
             },

@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
+use k8s_openapi::jiff::SignedDuration;
 use kube::api::{Api, Patch, PatchParams, PostParams};
 use serde_json::Value;
 use tracing::info;
@@ -21,9 +22,13 @@ use zk_plan::{
 
 use super::apply::{Applier, controller};
 use super::certificate_names::PROPAGATION;
+use super::events::Event;
 use super::observe::layout;
 use super::{Cluster, Error};
 use crate::own_ca::{CaRecord, Moment, RECORD, UserAuthorities, name_fault};
+
+/// While both Secrets are gone, a restart of the operator loses the CA. So it looks for them this often.
+const LOOK_AGAIN: SignedDuration = SignedDuration::from_secs(30);
 
 /// The result of the last look at the Secrets.
 #[derive(Debug, Default)]
@@ -38,9 +43,12 @@ pub(super) struct StoredCa {
 }
 
 impl StoredCa {
-    pub(super) fn is_current(&self, ensemble: &ZkEnsemble) -> bool {
-        let request = request(ensemble);
-        request == self.request && (request.is_none() || Timestamp::now() < self.due_at)
+    pub(super) fn has_same_request(&self, ensemble: &ZkEnsemble) -> bool {
+        request(ensemble) == self.request
+    }
+
+    pub(super) fn is_due(&self) -> bool {
+        self.request.is_some() && Timestamp::now() >= self.due_at
     }
 
     /// The members' Secret with its state, if they need it.
@@ -86,13 +94,16 @@ impl Cluster {
 
         let (name, copy_name) = (own_secret_name(ensemble.name()), copy_name(ensemble.name()));
         let (secret, copy) = (writer.api.get_opt(&name).await?, writer.api.get_opt(&copy_name).await?);
-        let mut record = [&secret, &copy]
-            .into_iter()
-            .find_map(|secret| CaRecord::read(file(secret.as_ref()?, RECORD), &request))
-            .or_else(|| before?.record.clone());
+        let now = Timestamp::now();
+        let moment = Moment { now, delay: PROPAGATION.try_into().unwrap_or_default() };
+        let read = |secret: &Option<Secret>| CaRecord::read(file(secret.as_ref()?, RECORD), &request);
+        let spare = || read(&copy).or_else(|| before?.record.clone());
+        let mut record = read(&secret).or_else(|| Some(spare()?.restored(moment)));
         if record.is_none() && !may_create {
             return Ok(StoredCa::default());
         }
+        let was_published = ensemble.status.as_ref().is_some_and(|status| status.ca_certificate.is_some());
+        let is_lost = record.is_none() && was_published;
 
         let mut of_user = UserAuthorities::new();
         for name in &request.trusted_secrets {
@@ -102,8 +113,6 @@ impl Cluster {
         }
 
         // The members' Secret comes first, because the waits in a record count from when members can get its files.
-        let now = Timestamp::now();
-        let moment = Moment { now, delay: PROPAGATION.try_into().unwrap_or_default() };
         let outcome = async {
             let next = CaRecord::next(record.clone(), &request, &of_user, moment)?;
             let mut files = next.files();
@@ -115,9 +124,16 @@ impl Cluster {
             anyhow::Ok(())
         };
         let failure = outcome.await.err().map(|error| error.to_string());
+        if is_lost && record.is_some() {
+            let note = format!(
+                "Secrets {name} and {copy_name} were lost, so the operator has begun with a new CA: give TLS clients the new {AUTHORITY}"
+            );
+            self.tell(ensemble, Event { warning: true, reason: "CaLost", note: &note, pod: None }).await;
+        }
 
         let mut state = record.as_ref().map(|record| record.state(now)).unwrap_or_default();
-        let mut due_at = record.as_ref().map_or(now, |record| record.due_at(now));
+        let mut due_at =
+            record.as_ref().map_or(now, |record| record.due_at(now).min(moment.after(LOOK_AGAIN)));
         if failure.is_some() {
             state.untrusted_secret = request.trusted_secrets.first().cloned();
             due_at = now;

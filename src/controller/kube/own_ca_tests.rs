@@ -77,3 +77,30 @@ async fn the_copy_outlives_the_resource_exactly_if_the_data_does() {
         );
     }
 }
+
+#[tokio::test]
+async fn a_lost_ca_that_clients_know_is_reported() {
+    let api = FakeApi::start();
+    let mut zoo = api.ensemble("zoo", "tls: { client: {} }");
+    for _ in 0..2 {
+        zoo.status = Some(api.reconcile(&zoo).await.expect("a reconcile").status);
+    }
+    assert!(!api.event_reasons().contains(&"CaLost".to_owned()));
+
+    api.delete(SECRET);
+    api.delete(COPY);
+    api.reconcile(&zoo).await.expect("a reconcile");
+    assert!(api.event_reasons().contains(&"CaLost".to_owned()));
+}
+
+#[tokio::test]
+async fn a_tls_secret_of_a_user_without_its_files_is_named() {
+    let api = FakeApi::start();
+    let secret = json!({ "metadata": { "name": "theirs" }, "data": { "cert.pem": "" } });
+    api.put("/api/v1/namespaces/n/secrets/theirs", secret);
+    let zoo = api.ensemble("zoo", "tls: { client: { secretName: theirs } }");
+    api.reconcile(&zoo).await.expect("a reconcile");
+
+    let status = json!(api.reconcile(&zoo).await.expect("a reconcile").status).to_string();
+    assert!(status.contains("Secret theirs is invalid (it has no key tls.crt)"), "{status}");
+}

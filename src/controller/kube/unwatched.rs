@@ -1,9 +1,9 @@
 //! Reads objects that the operator does not watch: Secrets, which it may only read by name, the PodMonitor, the
 //! Certificates and the NetworkPolicies of users. It reads them rarely, and always before it carries out a step.
-//! Only the Secret with the SASL users is read in each reconcile. The operator's own certificate is issued here too, so that the
-//! planner never finds it missing.
+//! The Secret with the SASL users is read in each reconcile, and those of the operator's CA whenever they are due. Its certificate is issued
+//! here too, so that the planner never finds it missing.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use k8s_openapi::api::core::v1::Secret;
@@ -15,7 +15,7 @@ use zk_plan::template::objects::{
 };
 use zk_plan::{
     CERTIFICATE, Ensemble, Policies, client_secret, issuers, own_secret_name, secrets_of,
-    session_secret_name, users_secret,
+    session_secret_name, tls_files, users_secret,
 };
 
 use super::apply::{LastApplied, ObjectVersion, ObjectVersions};
@@ -36,6 +36,8 @@ pub(super) struct UnwatchedObjects {
     pub(super) missing_secrets: Vec<String>,
     /// What is wrong with the Secret of `spec.auth`.
     pub(super) users_fault: Option<String>,
+    /// What is wrong with the user's TLS Secrets, by their names.
+    pub(super) tls_faults: BTreeMap<String, String>,
     /// Whether the resource asks for the secret of session passwords, and it exists.
     pub(super) has_session_secret: bool,
     pub(super) has_administrator: bool,
@@ -72,10 +74,11 @@ impl UnwatchedObjects {
         let planned = Ensemble::from(ensemble);
         self.token.is_some()
             && self.has_administrator
-            && self.own_ca.is_current(ensemble)
+            && self.own_ca.has_same_request(ensemble)
             && (self.has_sought_rival || !Policies::may_yield(&planned))
             && self.has_session_secret == ensemble.spec.secret_session_passwords
             && self.missing_secrets.is_empty()
+            && self.tls_faults.is_empty()
             && self.secrets == secrets_of(&planned)
             && self.monitor.as_ref() == applied.version(POD_MONITOR, ensemble.name())
             && self.certificates.are_issued(ensemble, applied)
@@ -130,6 +133,7 @@ impl Cluster {
             token,
             missing_secrets,
             users_fault: self.users_fault(ensemble).await?,
+            tls_faults: tls_faults(&secrets, ensemble).await?,
             has_session_secret: ensemble.spec.secret_session_passwords
                 && secrets.get_metadata_opt(&session_secret_name(name)).await?.is_some(),
             has_administrator: secrets.get_metadata_opt(&administrator_secret_name(name)).await?.is_some(),
@@ -143,17 +147,23 @@ impl Cluster {
         })
     }
 
-    /// Reads the users again. Secret managers change them at any time, and a fault must show before a pod restarts. If the API
-    /// server does not answer, the last result stays.
-    pub(super) async fn with_present_users(
+    /// Reads again what cannot wait for the next full read. If the API server does not answer, the last result stays.
+    pub(super) async fn refresh_unwatched(
         &self,
         ensemble: &ZkEnsemble,
-        before: UnwatchedObjects,
+        mut objects: UnwatchedObjects,
     ) -> UnwatchedObjects {
-        match self.users_fault(ensemble).await {
-            Ok(users_fault) => UnwatchedObjects { users_fault, ..before },
-            Err(_) => before,
+        // Secret managers change the users at any time, and a fault must show before a pod restarts.
+        if let Ok(fault) = self.users_fault(ensemble).await {
+            objects.users_fault = fault;
         }
+
+        if objects.own_ca.is_due()
+            && let Ok(own_ca) = self.keep_own_ca(ensemble, Some(&objects.own_ca), true).await
+        {
+            objects.own_ca = own_ca;
+        }
+        objects
     }
 
     async fn users_fault(&self, ensemble: &ZkEnsemble) -> Result<Option<String>, Error> {
@@ -165,6 +175,21 @@ impl Cluster {
         let files = secret.data.unwrap_or_default();
         Ok(zk_plan::users::fault(|key| files.get(key).map(|file| file.0.as_slice())))
     }
+}
+
+async fn tls_faults(secrets: &Api<Secret>, ensemble: &ZkEnsemble) -> Result<BTreeMap<String, String>, Error> {
+    let (planned, mut faults) = (Ensemble::from(ensemble), BTreeMap::new());
+    for name in tls_files::provided_secrets(ensemble) {
+        let Some(secret) = secrets.get_opt(name).await? else { continue };
+        let files = secret.data.unwrap_or_default();
+        let file = |key: &str| files.get(key).map(|file| file.0.as_slice());
+
+        let hosts = file(CERTIFICATE).and_then(zk_probe::host_names).unwrap_or_default();
+        if let Some(fault) = tls_files::fault(&planned, name, file, &hosts) {
+            faults.insert(name.to_owned(), fault);
+        }
+    }
+    Ok(faults)
 }
 
 /// The host names of the certificate for clients. None if the ensemble has no such Secret.

@@ -60,12 +60,10 @@ impl LocalCa {
                 of_user.insert(name.clone(), file);
             }
         }
-        let next = CaRecord::next(
-            stored.or_else(|| self.0.clone()),
-            request,
-            &of_user,
-            Moment { now, delay: DELAY },
-        )?;
+
+        let moment = Moment { now, delay: DELAY };
+        let record = stored.or_else(|| Some(self.0.clone()?.restored(moment)));
+        let next = CaRecord::next(record, request, &of_user, moment)?;
 
         // Only this user may read the keys.
         let created = DirBuilder::new().recursive(true).mode(0o700).create(&directory);

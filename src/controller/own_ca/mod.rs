@@ -71,7 +71,7 @@ pub(crate) struct Moment {
 }
 
 impl Moment {
-    fn after(self, duration: SignedDuration) -> Timestamp {
+    pub(crate) fn after(self, duration: SignedDuration) -> Timestamp {
         later(self.now, duration)
     }
 
@@ -88,6 +88,17 @@ impl CaRecord {
     /// Reads the file [`RECORD`]. None if it is damaged, or was copied from another ensemble.
     pub(crate) fn read(file: &[u8], request: &CaRequest) -> Option<Self> {
         serde_json::from_slice::<Self>(file).ok().filter(|record| record.ensemble == request.ensemble)
+    }
+
+    /// This record for members whose Secret was lost. They may have got none of its changes, so each wait begins again.
+    pub(crate) fn restored(mut self, moment: Moment) -> Self {
+        for trusted in &mut self.also_trusted {
+            match trusted.until {
+                Some(_) => trusted.until = Some(moment.overlap_end()),
+                None => trusted.known_at = moment.after(moment.delay),
+            }
+        }
+        self
     }
 
     /// The record that meets `request`. It equals `stored` while nothing is due.

@@ -205,6 +205,23 @@ fn a_replaced_ca_is_trusted_no_more_and_a_request_counts_once() {
     }
 }
 
+/// Fault: the Secret was deleted right after a replacement. It came back without the old CA, whose certificate members still showed.
+#[test]
+fn the_waits_of_a_restored_record_begin_again() {
+    let (mut request, mut of_user) = (request(), UserAuthorities::new());
+    let old = CaRecord::next(None, &request, &of_user, start()).expect("a record");
+    let theirs = CaRecord::next(None, &request, &of_user, start()).expect("a record");
+    request.replacement = Some("1".to_owned());
+    request.trusted_secrets.insert("theirs".to_owned());
+    of_user.insert("theirs".to_owned(), theirs.files()[AUTHORITY].clone().into_bytes());
+    let copy = CaRecord::next(Some(old.clone()), &request, &of_user, start()).expect("a record");
+
+    let moment = Moment { now: start().after(DAY), delay: DELAY };
+    let back = CaRecord::next(Some(copy.restored(moment)), &request, &of_user, moment).expect("a record");
+    assert!(verifies(&back.files()[AUTHORITY], &old.files()[CERTIFICATE], MEMBER, moment.now));
+    assert_eq!(back.state(moment.now).untrusted_secret.as_deref(), Some("theirs"));
+}
+
 #[test]
 fn mistakes_of_a_user_or_a_clock_leave_the_members_a_usable_certificate() {
     let mut careless = request();

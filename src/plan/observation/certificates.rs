@@ -48,7 +48,7 @@ impl CertificateFault {
             ),
             Self::Refused(why) => format!("the operator cannot manage Certificate {name}: {why}"),
             Self::NotIssued(why) => {
-                format!("the operator cannot issue the certificate in Secret {name}: {why}")
+                format!("the operator cannot issue the certificate in Secret {name} as requested: {why}")
             }
             Self::Unanswered => {
                 format!(

@@ -76,6 +76,8 @@ pub struct Network {
 pub struct SecretContents {
     /// The [fault](crate::users::fault) in the Secret of `spec.auth`. None if it has none, or if the adapter does not look.
     pub users_fault: Option<String>,
+    /// The [fault](crate::tls_files::fault) of each TLS Secret of the user that has one.
+    pub tls_faults: BTreeMap<String, String>,
     /// The Certificates of [`crate::issuers`] and the operator's own certificate, by their Secrets.
     pub certificates: BTreeMap<String, Certificate>,
     pub own_ca: OwnCaState,

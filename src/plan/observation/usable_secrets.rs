@@ -1,16 +1,17 @@
 //! Finds out whether members can start with the Secrets that the resource names, and explains to the user why not.
 //!
-//! For a Secret that the user provides, the operator checks that it exists, and for that of `spec.auth` also the syntax of the
-//! users. For one that it issues, or requests from cert-manager, `SecretContents::certificates` also says what is in it.
+//! For a Secret that the user provides, the operator checks that it exists, and its [users](crate::users) or
+//! [TLS files](crate::tls_files). For one that it issues, or requests from cert-manager, `SecretContents::certificates` says what is in it.
 
-use zk_crd::{ClientAuth, Reason, ZkEnsemble};
+use zk_crd::{Reason, ZkEnsemble};
 
 use super::observed::Observed;
 use crate::membership::MemberId;
 use crate::planner_memory::Ensemble;
 use crate::template::certificates::{member_service, members_wildcard};
-use crate::template::secrets::{self, AUTHORITY, client_secret, client_tls, users_secret};
+use crate::template::secrets::{self, AUTHORITY, client_secret, users_secret};
 use crate::template::transition::{TransitionLevel, TransitionStage};
+use crate::tls_files::needs_authority;
 
 impl Observed {
     /// Why no member can start with the users in the Secret of `spec.auth`.
@@ -27,6 +28,13 @@ impl Observed {
     fn unusable_secret(&self, ensemble: &Ensemble, secret: &str) -> Option<(Reason, String)> {
         let has_users = users_secret(ensemble) == Some(secret);
         if has_users && let Some(why) = self.invalid_users(ensemble) {
+            return Some((Reason::SecretInvalid, why));
+        }
+
+        if let Some(fault) = self.secrets.tls_faults.get(secret) {
+            let why = format!(
+                "Secret {secret} is invalid ({fault}): correct it, because members cannot work with it"
+            );
             return Some((Reason::SecretInvalid, why));
         }
 
@@ -57,6 +65,7 @@ impl Observed {
         self.missing_secrets
             .iter()
             .chain(self.secrets.certificates.keys())
+            .chain(self.secrets.tls_faults.keys())
             .map(String::as_str)
             .chain(users_secret(ensemble))
             .find_map(|secret| self.unusable_secret(ensemble, secret))
@@ -109,13 +118,4 @@ impl Observed {
         }
         None
     }
-}
-
-/// Whether members verify clients or each other with the `ca.crt` of `secret`.
-fn needs_authority(ensemble: &Ensemble, secret: &str) -> bool {
-    let verifies_clients = client_tls(ensemble).is_some_and(|tls| {
-        tls.secret_name.as_deref() == Some(secret) && tls.client_auth() != ClientAuth::None
-    });
-    // Members always verify each other.
-    verifies_clients || secrets::named_quorum_secret(ensemble) == Some(secret)
 }

@@ -320,6 +320,37 @@ fn invalid_users_are_named_and_no_member_restarts_with_them() {
     assert_eq!(fake.restarted().len(), 3);
 }
 
+/// Fault: a member restarted with such a Secret, and stayed away until a person had found the cause.
+#[test]
+fn a_tls_secret_that_cannot_work_is_named_and_no_member_restarts_with_it() {
+    let mut fake = Fake::new(ensemble(3, 0));
+    fake.run(60);
+    fake.spec().tls = Some(quorum_tls("theirs"));
+    let planned = Ensemble::from(&fake.ensemble);
+    let fault = |lacking: &str, content: &'static str, host: &str| {
+        let file = |key: &str| (key != lacking).then_some(content.as_bytes());
+        zk_plan::tls_files::fault(&planned, "theirs", file, &[host.to_owned()]).unwrap_or_default()
+    };
+
+    let pem = "-----BEGIN CERTIFICATE-----\n-----BEGIN EC PRIVATE KEY-----";
+    let wrong_host = fault("", pem, "*.other-headless.default.svc.cluster.local");
+    let wildcard = wrong_host.strip_prefix("its certificate lacks the host name ").expect(&wrong_host);
+    assert_eq!(fault("", pem, wildcard), "");
+    assert_eq!(fault("", pem, &wildcard.replace('*', "ZOO-0").to_uppercase()), "");
+    assert_eq!(fault("ca.crt", pem, wildcard), "it has no key ca.crt");
+    assert_eq!(fault("", "-----BEGIN CERTIFICATE-----", wildcard), "tls.key has no private key in PEM");
+
+    fake.tls_faults.insert("theirs".to_owned(), wrong_host);
+    let status = fake.run(60).status;
+    let degraded = status.condition(ConditionType::Degraded).expect("it is told");
+    assert!(degraded.message.contains("Secret theirs is invalid (its certificate lacks"), "{degraded:?}");
+    assert!(fake.restarted().is_empty());
+
+    fake.tls_faults.clear();
+    fake.run(200);
+    assert!(fake.restarted().len() >= 3);
+}
+
 /// The lines of the members' `zoo.cfg` that name the certificate and the trusted CAs.
 fn stores(fake: &mut Fake) -> [String; 2] {
     let settings = fake.pass().objects.zoo_cfg(&Ensemble::from(&fake.ensemble), MemberId(1));

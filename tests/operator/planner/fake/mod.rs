@@ -236,6 +236,8 @@ pub(crate) struct Fake {
     /// Secrets that do not exist, even if the resource names them.
     pub(crate) missing_secrets: Vec<String>,
     pub(crate) users_fault: Option<String>,
+    /// What is wrong with the user's TLS Secrets.
+    pub(crate) tls_faults: BTreeMap<String, String>,
     /// What cert-manager has made of the Certificates.
     pub(crate) certificates: BTreeMap<String, Certificate>,
     /// The operator's part of the template.
@@ -346,6 +348,7 @@ impl Fake {
             untrusted_secret: None,
             missing_secrets: Vec::new(),
             users_fault: None,
+            tls_faults: BTreeMap::new(),
             certificates: BTreeMap::new(),
             release: Release::own().clone(),
             upgrade_delay: None,

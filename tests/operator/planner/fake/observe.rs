@@ -46,6 +46,7 @@ impl Fake {
             missing_secrets,
             secrets: SecretContents {
                 users_fault: self.users_fault.clone(),
+                tls_faults: self.tls_faults.clone(),
                 certificates: self.certificates.clone(),
                 own_ca: OwnCaState { published: None, untrusted_secret: self.untrusted_secret.clone() },
             },
