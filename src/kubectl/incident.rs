@@ -13,8 +13,8 @@ use hyper::body::Bytes;
 use tokio::net::TcpStream;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout_at};
-use zk_crd::ElectionStatus;
-use zk_incident::{Ensemble, Incident, KeptElection, Member};
+use zk_crd::{AuthSpec, ElectionStatus, Login};
+use zk_incident::{AlsoAccept, Ensemble, Incident, KeptElection, Member};
 use zk_plan::POD_ADMIN_PORT;
 use zk_plan::agent::{PORT, backup_deployment};
 
@@ -82,6 +82,7 @@ pub(super) async fn run(
         |name, id, route: Rc<Route>| Member::new(name, id, async move |asked| route.ask(asked).await);
     let mut ensemble = Ensemble::new("kubectl zk", arguments(scope, name));
     ensemble.elections = status.elections.into_iter().map(kept).collect();
+    ensemble.also_accept = accepted_logins(resource.spec.auth.as_ref());
     let mut routes = Vec::new();
     for known in status.members {
         let route = route(format!("pod/{}", known.name), POD_ADMIN_PORT);
@@ -112,6 +113,13 @@ async fn open_all(routes: &[Rc<Route>]) {
             deadline = deadline.min(Instant::now() + STRAGGLER_LIMIT);
         }
     }
+}
+
+/// What counts beside SASL once the ensemble requires authentication.
+fn accepted_logins(auth: Option<&AuthSpec>) -> Vec<AlsoAccept> {
+    let Some(auth) = auth else { return vec![AlsoAccept::ZkNode] };
+    let logins = [(Login::ZkNode, AlsoAccept::ZkNode), (Login::Certificate, AlsoAccept::Certificate)];
+    logins.into_iter().filter(|(login, _)| auth.accepts(*login)).map(|(_, method)| method).collect()
 }
 
 fn kept(election: ElectionStatus) -> KeptElection {

@@ -222,7 +222,8 @@ pub struct TopArgs {
     /// only if the command could check all members and found no such client.
     #[arg(long, value_enum, value_delimiter = ',', value_name = "WHAT", conflicts_with_all = ["by", "limit"])]
     pub(crate) lacking: Vec<Requirement>,
-    /// With --lacking auth, the methods that count beside SASL, as in spec.auth.alsoAccept.
+    /// With --lacking auth, the methods that count beside SASL, as in spec.auth.alsoAccept. On Kubernetes, the default is what the
+    /// ensemble accepts, or ZkNode if it has no spec.auth.
     #[arg(
         long,
         value_enum,
@@ -244,7 +245,7 @@ pub(crate) enum Requirement {
 /// The values of `spec.auth.alsoAccept`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 #[value(rename_all = "verbatim")]
-pub(crate) enum AlsoAccept {
+pub enum AlsoAccept {
     ZkNode,
     Certificate,
 }

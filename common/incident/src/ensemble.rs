@@ -8,6 +8,7 @@ use futures::future::LocalBoxFuture;
 use serde::de::DeserializeOwned;
 use zk_member_api::insight::{InsightJob, Question, Reply, Unanswered};
 
+use crate::args::AlsoAccept;
 use crate::show;
 
 /// For a question that needs no waiting. A member that hangs delays a command by this.
@@ -88,6 +89,8 @@ pub struct Ensemble {
     pub elections: Vec<KeptElection>,
     /// How the platform saw the process of a member end, by the name of the member.
     pub last_ends: Vec<(String, String)>,
+    /// The default of `--also-accept`.
+    pub also_accept: Vec<AlsoAccept>,
     /// The program, and the arguments that name this ensemble, for the commands that the output proposes.
     pub program: &'static str,
     pub arguments: Vec<String>,
@@ -102,6 +105,7 @@ impl Ensemble {
             backups: None,
             elections: Vec::new(),
             last_ends: Vec::new(),
+            also_accept: Vec::new(),
             program,
             arguments,
         }

@@ -21,11 +21,13 @@ struct Row {
 }
 
 /// The requirements of `--lacking` that a client with this protection does not meet.
-fn unmet(protection: &Protection, args: &TopArgs) -> Vec<&'static str> {
+fn unmet(protection: &Protection, args: &TopArgs, query: &MemberQuery<'_>) -> Vec<&'static str> {
+    let also_accept =
+        if args.also_accept.is_empty() { &query.ensemble.also_accept } else { &args.also_accept };
     let is_accepted = |method: &AuthMethod| match method {
         AuthMethod::Administrator | AuthMethod::Sasl => true,
-        AuthMethod::ZkNode => args.also_accept.contains(&AlsoAccept::ZkNode),
-        AuthMethod::Certificate => args.also_accept.contains(&AlsoAccept::Certificate),
+        AuthMethod::ZkNode => also_accept.contains(&AlsoAccept::ZkNode),
+        AuthMethod::Certificate => also_accept.contains(&AlsoAccept::Certificate),
         AuthMethod::Unverified | AuthMethod::Other => false,
     };
 
@@ -72,7 +74,7 @@ pub(crate) async fn run(query: &MemberQuery<'_>, args: &TopArgs) -> anyhow::Resu
         for one in &load.value.clients {
             let Some(protection) = &one.protection else { continue };
             // An entry without a connection has the requests that a client sent before its login was complete.
-            if (one.connections, one.closed) == (0, 0) || unmet(protection, args).is_empty() {
+            if (one.connections, one.closed) == (0, 0) || unmet(protection, args, query).is_empty() {
                 continue;
             }
 
@@ -88,7 +90,7 @@ pub(crate) async fn run(query: &MemberQuery<'_>, args: &TopArgs) -> anyhow::Resu
     let is_complete = unchecked.is_empty() && query.warnings().is_empty();
     let items = rows.iter().map(|((client, protection), row)| {
         json!({
-            "address": client.address, "identity": client.identity, "protection": protection, "lacks": unmet(protection, args),
+            "address": client.address, "identity": client.identity, "protection": protection, "lacks": unmet(protection, args, query),
             "connections": row.open, "closed": row.closed, "members": row.members,
         })
     });
@@ -100,7 +102,8 @@ pub(crate) async fn run(query: &MemberQuery<'_>, args: &TopArgs) -> anyhow::Resu
     if !rows.is_empty() {
         let cells = rows.iter().map(|((client, protection), row)| {
             let [tls, auth] = show::protection(Some(protection));
-            let (lacks, members) = (unmet(protection, args), Vec::from_iter(row.members.iter().cloned()));
+            let (lacks, members) =
+                (unmet(protection, args, query), Vec::from_iter(row.members.iter().cloned()));
             [
                 show::client(client),
                 tls,

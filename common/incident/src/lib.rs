@@ -20,7 +20,7 @@ mod show;
 mod timeline;
 mod top;
 
-pub use args::Incident;
+pub use args::{AlsoAccept, Incident};
 pub use ensemble::{Ensemble, KeptElection, Member};
 pub use post::post;
 
