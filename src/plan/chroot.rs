@@ -17,7 +17,7 @@ use zk_crd::{ConditionExt as _, Login, Tenant, ZkEnsemble, ZkNode, ZkNodeStatus}
 use zk_member_api::{ApplicationLimits, ChrootState, Claimant, Holder};
 
 use super::layout::{Layout, POD_CLIENT_PORT, POD_SECURE_PORT};
-use crate::connection::ClientHosts;
+use crate::connection::{ClientHosts, published_ca};
 use crate::membership::Membership;
 use crate::template::secrets::{AUTHORITY, client_tls};
 
@@ -273,7 +273,7 @@ pub fn connection(node: &ZkNode, ensemble: &ZkEnsemble) -> BTreeMap<String, Stri
         }
     }
 
-    if let Some(authority) = ensemble.status.as_ref().and_then(|status| status.ca_certificate.clone()) {
+    if let Some(authority) = published_ca(ensemble) {
         data.insert(AUTHORITY.to_owned(), authority);
     }
     data

@@ -82,6 +82,11 @@ impl ClientHosts {
     }
 }
 
+/// The CA that the ensemble's status publishes beside the connection string.
+pub(crate) fn published_ca(ensemble: &ZkEnsemble) -> Option<String> {
+    ensemble.status.as_ref()?.ca_certificate.clone()
+}
+
 /// Whether clients can reach the member by the name of its Service.
 fn is_service_usable(ensemble: &ZkEnsemble, observed: &Observed, id: MemberId) -> bool {
     observed.network.member_services.existing.contains(&id)

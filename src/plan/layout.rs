@@ -2,7 +2,7 @@
 
 use std::borrow::Borrow;
 
-use zk_crd::ACTS_SUFFIX;
+use zk_crd::{ACTS_SUFFIX, ZkEnsemble};
 
 use crate::membership::MemberId;
 
@@ -159,6 +159,13 @@ impl Names {
 }
 
 impl Layout {
+    /// That of an ensemble on Kubernetes.
+    #[must_use]
+    pub fn in_cluster(ensemble: &ZkEnsemble) -> Self {
+        let namespace = ensemble.metadata.namespace.clone().unwrap_or_default();
+        Self::Cluster { namespace, domain: ensemble.spec.cluster_domain.clone() }
+    }
+
     /// The names of the members of the ensemble `name`.
     #[must_use]
     pub fn names(&self, name: &str) -> Names {

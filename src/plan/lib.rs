@@ -101,11 +101,12 @@ pub use crate::template::access::{Access, AccessLimit, Policies};
 pub use crate::template::certificates::{issuers, member_service};
 pub use crate::template::objects::{AwakeMembers, PendingRestarts};
 pub use crate::template::old_servers::old_pods;
-pub use crate::template::own_ca::{CaRequest, own_secret_name};
+pub use crate::template::own_ca::CaRequest;
 pub use crate::template::release::Release;
 pub use crate::template::reloaded::Reloaded;
 pub use crate::template::secrets::{
-    AUTHORITY, CERTIFICATE, KEY, client_secret, secrets_of, session_secret_name, users_secret,
+    AUTHORITY, CERTIFICATE, KEY, client_secret, own_secret_name, secrets_of, session_secret_name,
+    users_secret,
 };
 pub use crate::template::server_image::ServerImage;
 pub use crate::template::transition::{TransitionLevel, TransitionStage};

@@ -43,6 +43,9 @@ pub struct ServerStatus<Id = i64> {
     pub zxid_applied: Zxid,
     /// Whether it has caught up with the leader and serves.
     pub synced: bool,
+    /// Whether it has no leader, and serves clients that accept read-only mode.
+    #[serde(default)]
+    pub read_only: bool,
     /// Voters in the configuration that it has.
     pub voters: Vec<Id>,
     /// Observers in the configuration that it has.

@@ -92,6 +92,7 @@ pub(super) fn server_status(admin: &Admin, peer_status: &PeerStatus) -> ServerSt
         disk_full: admin.storage.is_full(&usage),
         disk_stale: disk.stale,
         disk_slow: peer_status.disk_slow,
+        read_only: peer_status.read_only,
         disk_state: disk_state(admin.storage.headroom()),
         disk_reserve: disk.reserve,
         memory: memory(admin, peer_status),

@@ -119,7 +119,7 @@ impl Cluster {
                 own_ca: unwatched.own_ca.state.clone(),
             },
             network: network(ensemble, &versions, unwatched),
-            ..Observed::new(layout(ensemble))
+            ..Observed::new(Layout::in_cluster(ensemble))
         };
 
         let Objects { pods, sets, configs, pvcs, .. } = objects;
@@ -224,12 +224,6 @@ impl Cluster {
         }
         Ok(())
     }
-}
-
-/// The hosts and ports of the members of `ensemble`.
-pub(super) fn layout(ensemble: &ZkEnsemble) -> Layout {
-    let namespace = ensemble.metadata.namespace.clone().unwrap_or_default();
-    Layout::Cluster { namespace, domain: ensemble.spec.cluster_domain.clone() }
 }
 
 /// Asks all running members at the same time.

@@ -17,13 +17,13 @@ use tracing::info;
 use zk_crd::{ACTS_SUFFIX, ReclaimPolicy, ZkEnsemble};
 use zk_plan::template::objects::{MANAGER, ca_secret};
 use zk_plan::{
-    AUTHORITY, CaRequest, Certificate, CertificateFault, Ensemble, OwnCaState, Timestamp, own_secret_name,
+    AUTHORITY, CaRequest, Certificate, CertificateFault, Ensemble, Layout, OwnCaState, Timestamp,
+    own_secret_name,
 };
 
 use super::apply::{Applier, controller};
 use super::certificate_names::PROPAGATION;
 use super::events::Event;
-use super::observe::layout;
 use super::{Cluster, Error};
 use crate::own_ca::{CaRecord, Moment, RECORD, UserAuthorities, name_fault};
 
@@ -65,7 +65,7 @@ impl StoredCa {
 
 /// A paused ensemble keeps a valid certificate, but a user's request waits.
 fn request(ensemble: &ZkEnsemble) -> Option<CaRequest> {
-    let mut request = CaRequest::of(&Ensemble::from(ensemble), &layout(ensemble))?;
+    let mut request = CaRequest::of(&Ensemble::from(ensemble), &Layout::in_cluster(ensemble))?;
     if ensemble.reconciliation_paused() {
         request.replacement = None;
     }

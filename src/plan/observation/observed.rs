@@ -14,8 +14,8 @@ use crate::membership::{MemberId, Membership};
 use crate::planner_memory::Ensemble;
 use crate::revision::Revision;
 use crate::template::access::Policies;
-use crate::template::own_ca::own_client_tls;
 use crate::template::release::Release;
+use crate::template::secrets::own_client_tls;
 
 /// What an adapter saw of one ensemble in one reconcile.
 #[derive(Clone, Debug)]
@@ -173,6 +173,18 @@ pub enum OldPodEnding {
 }
 
 impl Observed {
+    /// The members that serve clients although the platform sends them none: in read-only mode, or beside a failing sidecar.
+    #[must_use]
+    pub fn serving_unready(&self) -> Vec<MemberId> {
+        // Only an answer proves that a member is there, because a lost node leaves `server_ready` as it was.
+        let serves = |member: &ObservedMember| {
+            let status = member.server_status.as_ref();
+            status.is_some_and(|status| status.read_only || (status.synced && member.server_ready))
+        };
+        let unready = self.members.iter().filter(|(_, member)| member.unready.is_some());
+        unready.filter(|(_, member)| serves(member)).map(|(id, _)| *id).collect()
+    }
+
     /// The CA to publish, if clients get the operator's certificate.
     #[must_use]
     pub fn client_ca(&self, ensemble: &ZkEnsemble) -> Option<String> {

@@ -8,7 +8,7 @@ use super::observed::{Observed, Process};
 use super::server_status::{ServerStatus, has_leader};
 use crate::planner_memory::Ensemble;
 use crate::revision::Revision;
-use crate::template::own_ca::own_secret_name;
+use crate::template::secrets::own_secret_name;
 use crate::template::secrets::{named_quorum_secret, quorum_secret_of_spec, recorded_quorum_secret};
 use crate::template::transition::{TransitionLevel, TransitionStage};
 

@@ -5,11 +5,10 @@
 
 use std::collections::BTreeSet;
 
-use zk_crd::{ACTS_SUFFIX, ClientTlsSpec, REPLACE_CA, ZkEnsemble};
+use zk_crd::REPLACE_CA;
 
 use super::certificates::{members_wildcard, names_for_clients};
-use super::secrets::{client_tls, quorum_secret_of_spec, recorded_quorum_secret, recorded_secret_of_user};
-use super::transition::{TransitionLevel, TransitionStage};
+use super::secrets::{own_client_tls, quorum_secret_of_spec, recorded_secret_of_user, uses_own_ca};
 use crate::layout::Layout;
 use crate::planner_memory::Ensemble;
 
@@ -54,29 +53,4 @@ impl CaRequest {
             replacement: ensemble.annotation(REPLACE_CA).map(str::to_owned),
         })
     }
-}
-
-/// The Secret with the operator's certificate and its CA. The name of an ensemble has no dot, so no other ensemble has a Secret of this
-/// name.
-#[must_use]
-pub fn own_secret_name(ensemble: &str) -> String {
-    format!("{ensemble}.tls{ACTS_SUFFIX}")
-}
-
-/// The settings for clients, if they get the operator's certificate.
-pub(crate) fn own_client_tls(ensemble: &ZkEnsemble) -> Option<&ClientTlsSpec> {
-    client_tls(ensemble).filter(|tls| tls.secret_name.is_none())
-}
-
-/// Whether members need the operator's Secret now, or on the way to what the resource asks for.
-pub(crate) fn uses_own_ca(ensemble: &Ensemble) -> bool {
-    let rollout = &ensemble.memory.rollout;
-    let recent = rollout.completed.iter().chain([&rollout.revision]).map(TransitionStage::of);
-    let mut stages = recent.chain([TransitionStage::wanted(ensemble)]);
-
-    let is_recorded =
-        recorded_quorum_secret(ensemble).is_some() && recorded_secret_of_user(ensemble).is_none();
-    own_client_tls(ensemble).is_some()
-        || is_recorded
-        || stages.any(|stage| stage.own_ca > TransitionLevel::Off)
 }

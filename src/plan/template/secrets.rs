@@ -13,7 +13,6 @@ use zk_crd::{
     ACTS_SUFFIX, AuthSpec, ClientAuth, ClientTlsSpec, Login, OldEnsembleSpec, QuorumTlsSpec, ZkEnsemble,
 };
 
-use super::own_ca::{own_secret_name, uses_own_ca};
 use super::transition::{TransitionLevel, TransitionStage};
 use crate::layout::{SecretPurpose, pod_secret};
 use crate::planner_memory::Ensemble;
@@ -45,6 +44,31 @@ pub(crate) fn quorum_tls(ensemble: &ZkEnsemble) -> Option<&QuorumTlsSpec> {
 pub fn client_secret(ensemble: &ZkEnsemble) -> Option<String> {
     let named = client_tls(ensemble)?.secret_name.clone();
     Some(named.unwrap_or_else(|| own_secret_name(ensemble.name())))
+}
+
+/// The Secret with the operator's certificate and its CA. The name of an ensemble has no dot, so no other ensemble has a Secret of this
+/// name.
+#[must_use]
+pub fn own_secret_name(ensemble: &str) -> String {
+    format!("{ensemble}.tls{ACTS_SUFFIX}")
+}
+
+/// The settings for clients, if they get the operator's certificate.
+pub(crate) fn own_client_tls(ensemble: &ZkEnsemble) -> Option<&ClientTlsSpec> {
+    client_tls(ensemble).filter(|tls| tls.secret_name.is_none())
+}
+
+/// Whether members need the operator's Secret now, or on the way to what the resource asks for.
+pub(crate) fn uses_own_ca(ensemble: &Ensemble) -> bool {
+    let rollout = &ensemble.memory.rollout;
+    let recent = rollout.completed.iter().chain([&rollout.revision]).map(TransitionStage::of);
+    let mut stages = recent.chain([TransitionStage::wanted(ensemble)]);
+
+    let is_recorded =
+        recorded_quorum_secret(ensemble).is_some() && recorded_secret_of_user(ensemble).is_none();
+    own_client_tls(ensemble).is_some()
+        || is_recorded
+        || stages.any(|stage| stage.own_ca > TransitionLevel::Off)
 }
 
 /// The Secret with the SASL users.

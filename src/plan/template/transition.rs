@@ -11,7 +11,6 @@
 
 use zk_crd::ZkEnsemble;
 
-use super::secrets::quorum_tls;
 use crate::revision::Revision;
 
 /// The names of the features in a revision. No hash begins like one of them.
@@ -114,7 +113,7 @@ impl TransitionStage {
     /// The last stage, which the resource asks for.
     #[must_use]
     pub fn wanted(ensemble: &ZkEnsemble) -> Self {
-        let quorum = quorum_tls(ensemble);
+        let quorum = ensemble.spec.tls.as_ref().and_then(|tls| tls.quorum.as_ref());
         let wants_tls = quorum.and_then(|quorum| quorum.enabled) != Some(false);
         let names_secret = quorum.is_some_and(|quorum| quorum.secret_name.is_some());
         Self {

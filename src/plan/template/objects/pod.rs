@@ -17,7 +17,7 @@ use super::spread::{HOST, anti_affinity_term};
 use super::{CONFIG_DIR, Component, DesiredState, generated_secrets, labels};
 use crate::layout::{ACTS_DIR, ADMINISTRATOR_DIR, LOG_VOLUME_DIR, SecretPurpose, pod_secret};
 use crate::revision::Revision;
-use crate::template::own_ca::own_secret_name;
+use crate::template::secrets::own_secret_name;
 use crate::template::secrets::{self, AUTHORITY, CERTIFICATE, KEY};
 use crate::template::transition::TransitionStage;
 
