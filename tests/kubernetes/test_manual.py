@@ -14,7 +14,7 @@ from zkharness import tools
 from zkharness.charts import CHART, Release
 from zkharness.clients import client
 from zkharness.kubernetes import Namespace, host_address, kubectl, secret
-from zkharness.manual import block, blocks
+from zkharness.manual import block
 from zkharness.places import REPO
 from zkharness.ports import free_port
 from zkharness.reader import Reader

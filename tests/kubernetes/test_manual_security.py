@@ -70,8 +70,8 @@ def test_an_ensemble_closes_to_plain_and_anonymous_clients_without_any_file(read
         assert "192.0.2.1" in reader.follow("tasks/authentication.md", "Repair an ACL that locks you out")
         zk.sync("/")
         zk.get("/app")
-        for page in ("tasks/tls.md", "tasks/authentication.md"):
-            assert "1 client would be shut out" in failure(reader, block(page, "zk top"))
+        for command in (block("tasks/tls.md", "zk top"), block("tasks/authentication.md", "zk top")):
+            assert "1 client would be shut out" in failure(reader, command)
 
     reader.run(block("tasks/authentication.md", "alsoAccept: [ZkNode]}"))
     assert "failed to authenticate" in failure(reader, block("tasks/authentication.md", "ls /\n"))

@@ -102,8 +102,9 @@ def test_helm_goes_back_to_the_previous_operator_and_its_server(commit, crd, nam
             assert "members without TLS" not in zoo.status()["open"] and "super: administrator" in namespace.zk("cli", "zoo", "whoami")
 
             first_ca = zoo.apply(tls={"client": {}}).wait_rolled_out().ca_file(tmp_path)
-            for step in ("create secret generic zoo-client-tls", "secretName: zoo-client-tls"):
-                Reader(tmp_path, s3, namespace).run(block("tasks/upgrade.md", step))
+            reader = Reader(tmp_path, s3, namespace)
+            reader.run(block("tasks/upgrade.md", "create secret generic zoo-client-tls"))
+            reader.run(block("tasks/upgrade.md", "secretName: zoo-client-tls"))
             zoo.wait_rolled_out()
             # A session of this time has a secret password.
             wait_until(lambda: "guessable session passwords" not in zoo.status()["open"], 60, "the members use their secret", pause_s=0.5)

@@ -93,6 +93,8 @@ def test_writes_of_a_standalone_server_are_kept_although_the_ensemble_has_their_
                 zk.create(f"/at-{member.sid}-", sequence=True)
     forked.stop()
     forked.config.write_text(config)
+    # Without this, it refuses to start beside other voters.
+    subprocess.run([server_binary(), "trust", forked.config], check=True)
     assert unusual(zoo, forked.start())["HistoryKept"] == 1
 
 

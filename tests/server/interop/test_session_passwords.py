@@ -80,6 +80,7 @@ def roll(ensemble, owners, impl=OURS, setting=None):
             owner.resume(member)
 
 
+@pytest.mark.full
 def test_a_standalone_server_protects_its_first_session_through_a_kill_and_can_go_back(tmp_path):
     member = Member(tmp_path, OURS, settings=PATIENT).start()
     owner = Owner(member)
@@ -122,7 +123,7 @@ def test_members_that_lose_the_secret_get_it_back_and_an_absent_one_does_not_end
     wait_until(lambda: all((member.data / FILE).exists() and key in (member.data / FILE).read_text() for member in ensemble.members), 30, "all have stored it")
 
 
-@pytest.mark.parametrize("third", (OURS, RELEASES[-1], slow(JAVA)))
+@pytest.mark.parametrize("third", (OURS, slow(RELEASES[-1]), slow(JAVA)))
 def test_clients_that_wait_for_a_new_ensemble_get_secret_passwords_unless_an_old_member_votes(make_ensemble, third):
     """Fault: the sessions of the first second kept Java's password for their whole life."""
     ensemble = make_ensemble([OURS, OURS, third], PATIENT)
@@ -153,7 +154,7 @@ def test_a_member_that_cannot_store_the_secret_serves_and_delays_its_use(make_en
     early.resume(ensemble[1])
 
 
-@pytest.mark.parametrize("old", (RELEASES[-1], slow(JAVA)))
+@pytest.mark.parametrize("old", (slow(RELEASES[-1]), JAVA))
 def test_an_upgrade_its_rollback_and_a_second_upgrade_end_no_session(make_ensemble, old):
     ensemble = make_ensemble([old] * 3, PATIENT).start()
     owners = [Owner(ensemble[1])]
@@ -173,7 +174,7 @@ def test_an_upgrade_its_rollback_and_a_second_upgrade_end_no_session(make_ensemb
         owner.resume(ensemble[1])
 
 
-@pytest.mark.parametrize("old", (RELEASES[-1], slow(JAVA)))
+@pytest.mark.parametrize("old", (slow(RELEASES[-1]), JAVA))
 def test_an_old_member_that_joins_later_brings_back_javas_passwords_even_while_it_is_down(make_ensemble, old):
     ensemble = make_ensemble([OURS] * 3, PATIENT).start()
     wait_secret(ensemble.members)
@@ -193,6 +194,7 @@ def test_an_old_member_that_joins_later_brings_back_javas_passwords_even_while_i
     later.resume(ensemble[3].start())
 
 
+@pytest.mark.full
 def test_an_observer_behind_an_observer_master_counts_and_gets_the_secret(tmp_path):
     lines = [f"server.{sid}=127.0.0.1:{free_port()}:{free_port()}{':observer' if sid == 3 else ''}" for sid in (1, 2, 3)]
     settings = PATIENT | {"observerMasterPort": free_port()}
