@@ -153,7 +153,8 @@ has_data() { [[ -n $(ls -A "$1/version-2" 2>/dev/null) || (-d $1/version-2 && ! 
 has_files() { [[ -n $(find "$1/version-2/" -name "$2.*" "${@:3}" 2>/dev/null) ]]; }
 is_mount() { grep -qs "^\([^ ]* \)\{4\}$1 " /proc/self/mountinfo; }
 is_on_volume() { [[ -n $1 ]] && { is_mount "$1" || is_on_volume "${1%/*}"; }; }
-lists_members() { [[ -n $ZOO_SERVERS ]] || { is_given ZOOKEEPER_SERVERS && [[ $ZOOKEEPER_SERVERS != server.*=* ]]; }; }
+# Applications use ZOOKEEPER_SERVERS for HOST:PORT, and may share a file of variables with the server.
+lists_members() { [[ -n $ZOO_SERVERS ]] || { is_given ZOOKEEPER_SERVERS && [[ $ZOOKEEPER_SERVERS =~ $MEMBER && $ZOOKEEPER_SERVERS != server.*=* ]]; }; }
 
 # Many deployment files keep variables of an image that they used earlier. So members, start script, id and data decide before the other variables.
 # `sign` is what decided for the official image.

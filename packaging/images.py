@@ -10,11 +10,11 @@ from pathlib import Path
 from oci import USER, Image
 from programs import stripped
 from project import HERE, REPO, Architecture, run
-from sysroot import Sysroot, cached
+from sysroot import COMMAND_PACKAGES, Sysroot, cached
 
 VOLUMES = ("/data", "/datalog", "/logs")
 # For the scripts, and for the probes and entrypoints that users of the other images have.
-TOOLS = ("bin/bash", "bin/busybox", "bin/nc.openbsd", "bin/flock", "bin/setpriv", "bin/nohup", "sbin/gosu", "bin/curl", "bin/openssl")
+TOOLS = ("bin/bash", "bin/busybox", "bin/nc.openbsd", "bin/flock", "bin/setpriv", "bin/getent", "sbin/gosu", "bin/curl", "bin/openssl")
 # The defaults of the official image.
 ENVIRONMENT = """
     ZOO_CONF_DIR=/conf ZOO_DATA_DIR=/data ZOO_DATA_LOG_DIR=/datalog ZOO_LOG_DIR=/logs ZOO_TICK_TIME=2000 ZOO_INIT_LIMIT=5 ZOO_SYNC_LIMIT=2
@@ -32,7 +32,8 @@ LINKS = {
     "etc/confluent/docker/run": "/docker-entrypoint.sh",
 }
 # Probes for the official image name its folder, which has the version in its name.
-OFFICIAL_VERSIONS = (*(f"3.9.{patch}" for patch in range(8)), "3.10.0")
+OFFICIAL_PATCHES = {"3.5": range(5, 11), "3.6": range(5), "3.7": range(3), "3.8": range(8), "3.9": range(8), "3.10": range(1)}
+OFFICIAL_VERSIONS = [f"{line}.{patch}" for line, patches in OFFICIAL_PATCHES.items() for patch in patches]
 WRITABLE = ("/conf", "/bitnami/zookeeper", "/var/lib/zookeeper", "/var/lib/zookeeper/data", "/var/lib/zookeeper/log", *VOLUMES)
 
 
@@ -73,13 +74,13 @@ def base(image: Image, root: Sysroot) -> None:
 
 def shell(image: Image, root: Sysroot) -> None:
     """Adds bash and the usual commands."""
-    for source in TOOLS:
+    for source in (*TOOLS, *(command for package in COMMAND_PACKAGES for command in root.commands(package))):
         borrow(image, root, source, f"usr/bin/{Path(source).name}")
     # Debian's busybox has the same commands on each architecture.
     commands = run(cached(Architecture.native()).find("bin/busybox")[1], "--list").split()
     image.links |= {path: "busybox" for command in commands if (path := f"usr/bin/{command}") not in image.files}
     # The shell of busybox would prefer its own `nc`, which lacks -z.
-    image.links |= {"bin": "usr/bin", "usr/bin/nc": "nc.openbsd", "usr/bin/sh": "bash"}
+    image.links |= {"bin": "usr/bin", "usr/bin/awk": "mawk", "usr/bin/nc": "nc.openbsd", "usr/bin/netcat": "nc.openbsd", "usr/bin/sh": "bash"}
 
 
 def server(programs: Path, root: Sysroot) -> Image:

@@ -11,7 +11,9 @@ from pathlib import Path
 
 from project import CACHE, Architecture, Failure, main_of, run, say, tool
 
-PACKAGES = "base-files bash busybox ca-certificates coreutils curl gosu libgcc-s1 libgssapi-krb5-2 netcat-openbsd openssl util-linux".split()
+# The image has all commands of these packages. Scripts for the official image use options that busybox lacks.
+COMMAND_PACKAGES = "coreutils diffutils findutils grep gzip hostname mawk procps sed tar wget".split()
+PACKAGES = "base-files bash busybox ca-certificates curl gosu libc-bin libgcc-s1 libgssapi-krb5-2 netcat-openbsd openssl util-linux".split() + COMMAND_PACKAGES
 # The fields by which scanners know a package.
 IDENTITY = ("Package", "Source", "Version", "Architecture", "Maintainer")
 
@@ -35,11 +37,16 @@ class Sysroot:
             return package, found
         raise Failure(f"no package in {self.folder} has {path}: add its package to packaging/sysroot.py")
 
+    def commands(self, package: str) -> list[str]:
+        return sorted(f"bin/{file.name}" for prefix in ("", "usr") for file in (self.folder / package / prefix / "bin").glob("*"))
+
     def identity(self, package: str) -> str:
         return (self.folder / f"{package}.fields").read_text()
 
     def libraries(self, program: Path) -> set[str]:
-        """The paths of the loader and of the libraries that the program names."""
+        """The paths of the loader and of the libraries that the program names. A script has none."""
+        if program.read_bytes().startswith(b"#!"):
+            return set()
         headers = run("readelf", "--wide", "--program-headers", "--dynamic", program, environment={"LC_ALL": "C"})
         needed = [f"/lib/{self.architecture.triplet}/{name}" for name in re.findall(r"Shared library: \[(.+)\]", headers)]
         return {*re.findall(r"program interpreter: (.+)\]", headers), *needed}

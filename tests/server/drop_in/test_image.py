@@ -68,6 +68,13 @@ def test_variables_and_probes_of_the_official_image_work(engine):
         "bash -c '</dev/tcp/localhost/2181'",
         "/apache-zookeeper-3.9.4-bin/bin/zkCli.sh ls /",
         "/apache-zookeeper-3.10.0-bin/bin/zkServer.sh status",
+        "/apache-zookeeper-3.8.4-bin/bin/zkServer.sh status",
+        "wget -q -T 2 --timeout=5 --no-proxy -O - http://localhost:9090/commands/ruok | grep -P '\"error\" : null'",
+        "curl -sf -X OPTIONS http://localhost:9090/commands/ruok",
+        "echo ruok | netcat -q 1 localhost 2181 | egrep '^imok$'",
+        "getent hosts localhost && hostname --short && ! getent hosts nowhere.invalid",
+        "[[ $(ps -ef | awk '/[z]k-server /{print $2; exit}') == $(pgrep -ox zk-server) ]]",
+        "date -d @0 --iso-8601=seconds | sed -E 's/-/\\U&/' | xargs --no-run-if-empty timeout --preserve-status 5 echo",
         "zkCleanup.sh -n 3",
         "zkTxnLogToolkit.sh --dump /datalog/version-2/log.100000001",
     ):

@@ -281,7 +281,8 @@ def test_confluents_log_volume_is_not_ignored_after_a_start_without_it(engine):
 def test_the_id_of_the_official_image_decides_against_other_variables(engine, tmp_path):
     config = tmp_path / "zoo.cfg"
     config.write_text("dataDir=/data\nclientPort=2181\n")
-    for name, value, mounts in (("ZOOKEEPER_SERVER_ID", "1", {"/conf/zoo.cfg": config}), ("ZOO_SERVER_ID", "1", {}), ("ZOOKEEPER_SERVER_ID", "zk-0", {})):
+    others = [("ZOO_SERVER_ID", "1", {}), ("ZOOKEEPER_SERVER_ID", "zk-0", {}), ("ZOOKEEPER_SERVERS", "zk-0:2181,zk-1:2181", {})]
+    for name, value, mounts in [("ZOOKEEPER_SERVER_ID", "1", {"/conf/zoo.cfg": config}), *others]:
         own = "2" if mounts else "1"
         one = Container(engine, mounts=mounts, ZOO_MY_ID=own, **{name: value})
         one.until("curl -sf localhost:8080/commands/ruok")
