@@ -12,8 +12,8 @@ use std::time::Duration;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::{Extension, Path, Query, State};
-use axum::http::header::CONTENT_TYPE;
-use axum::http::{HeaderMap, Method, StatusCode};
+use axum::http::header::{ALLOW, CONTENT_TYPE};
+use axum::http::{HeaderMap, HeaderName, Method, StatusCode};
 use axum::response::{Html, IntoResponse, Response};
 use axum::routing::get;
 use serde_json::json;
@@ -94,9 +94,14 @@ fn commands_router(url: &str) -> Router<Arc<Admin>> {
     let page: String = commands::names().into_iter().map(link).collect();
     let links = move || async move { Html(page) };
     let router = Router::new()
-        .route(&format!("{url}/"), get(links.clone()).trace(forbidden))
-        .route(&format!("{url}/{{name}}"), get(command).post(command).trace(forbidden));
-    if url.is_empty() { router } else { router.route(url, get(links).trace(forbidden)) }
+        .route(&format!("{url}/"), get(links.clone()).options(allowed).trace(forbidden))
+        .route(&format!("{url}/{{name}}"), get(command).post(command).options(allowed).trace(forbidden));
+    if url.is_empty() { router } else { router.route(url, get(links).options(allowed).trace(forbidden)) }
+}
+
+/// HAProxy's health checks send OPTIONS by default. As in upstream, that runs no command.
+async fn allowed() -> [(HeaderName, &'static str); 1] {
+    [(ALLOW, "GET, HEAD, POST, OPTIONS")]
 }
 
 /// TRACE is forbidden: it would show a script what its browser adds to a request.

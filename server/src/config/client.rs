@@ -9,7 +9,7 @@ use zk_core::config::SuperPassword;
 use super::SUPER_PASSWORD_FILE;
 use super::environment::Sources;
 use super::properties::{self, PropertyOrigin};
-use super::sasl::{ClientLoginConfig, other_krb5_config, read_client_login};
+use super::sasl::{ClientLoginConfig, LOGIN_CONFIG, other_krb5_config, read_client_login};
 use super::source::{Diagnostic, Settings, read_text};
 use super::tls::{
     RevocationCheck, StoreConfig, read_cipher_suites, read_key_store, read_revocation, read_store,
@@ -52,11 +52,14 @@ pub struct ClientTlsConfig {
 /// # Errors
 /// All errors, each with its place.
 pub fn load(file: Option<PathBuf>, defines: Vec<String>) -> Result<ClientSecurity, Vec<Diagnostic>> {
+    let explicit_sources =
+        ["-D".to_owned(), file.as_ref().map(|file| file.display().to_string()).unwrap_or_default()];
     let mut settings = collect(file, defines)?;
     let tls = if settings.flag("client.secure") { read_tls(&mut settings) } else { None };
 
     let earlier_warnings = settings.warnings.len();
-    let login = read_client_login(&mut settings);
+    let is_inherited = !explicit_sources.contains(&settings.place(LOGIN_CONFIG).source.to_string());
+    let login = read_client_login(&mut settings, is_inherited);
     let login_warnings = settings.warnings.split_off(earlier_warnings);
 
     let super_login = read_super_login(&mut settings);

@@ -14,7 +14,7 @@ use super::properties::PropertyOrigin;
 use super::source::{Settings, read_text};
 
 /// The key that names the file. Java reads it from the command line alone; here `zoo.cfg` may contain it too.
-const LOGIN_CONFIG: &str = "java.security.auth.login.config";
+pub(super) const LOGIN_CONFIG: &str = "java.security.auth.login.config";
 
 /// The key that names a separate file for the logins between members. Upstream has no such key.
 const QUORUM_LOGIN_CONFIG: &str = "quorum.auth.loginConfig";
@@ -360,12 +360,21 @@ fn read_password(
 }
 
 /// The login of a client: section `Client`, or the one that `sasl.clientconfig` names. `None` without that section,
-/// and with `sasl.client=false`.
-pub(super) fn read_client_login(settings: &mut Settings) -> Option<ClientLoginConfig> {
+/// and with `sasl.client=false`. `is_inherited`: a variable names the file, and not the command line.
+pub(super) fn read_client_login(settings: &mut Settings, is_inherited: bool) -> Option<ClientLoginConfig> {
     if !settings.flag("sasl.client") {
         return None;
     }
+
+    let earlier_errors = settings.errors.len();
     let sections = read_sections(settings, LOGIN_CONFIG);
+    // `JVMFLAGS` is for the server too, and only the server's user may read its passwords. Java's client goes on as well.
+    if is_inherited {
+        for fault in settings.errors.split_off(earlier_errors) {
+            settings.warn(fault.origin, format!("{}; the client goes on without this file", fault.message));
+        }
+    }
+
     let named = settings.text("sasl.clientconfig");
     let name = settings.text_or_default("sasl.clientconfig");
     let Some(modules) = sections.get(&name) else {

@@ -93,7 +93,10 @@ fn identity(dir: &File, path: &Path) -> anyhow::Result<(u64, u64)> {
 fn lock(dir: File, path: &Path) -> anyhow::Result<()> {
     match flock_within(&dir, FlockOperation::NonBlockingLockExclusive, LOCK_TIMEOUT) {
         Ok(()) => {}
-        Err(Errno::WOULDBLOCK) => bail!("{} is used by another server", path.display()),
+        Err(Errno::WOULDBLOCK) => bail!(
+            "{} is used by another server, which locks it: stop that one first. A Kubernetes Deployment does so with `strategy: {{type: Recreate}}`",
+            path.display()
+        ),
         Err(error) => bail!("cannot lock {}: {error}: use a file system that supports flock", path.display()),
     }
     // Never closed: a free lock must mean that the process has ended with all its threads.

@@ -307,3 +307,14 @@ def test_version_prints_one_line_and_needs_no_server():
 def test_an_argument_that_is_not_utf_8_is_named():
     done = run([*ours(f"127.0.0.1:{free_port()}"), "get", b"/M\xfcller"])
     assert done.returncode == 2 and "ller' is not UTF-8" in done.stderr
+
+
+def test_an_unusable_jaas_file_stops_the_client_only_if_its_command_line_names_it(standalone, tmp_path, monkeypatch):
+    """Fault: `JVMFLAGS` named the file of the server, and a user who could not read it had no client."""
+    flag = f"-Djava.security.auth.login.config={tmp_path}/absent.conf"
+    program, *arguments = ours(standalone.address)
+    assert run([program, flag, *arguments, "ls", "/"]).returncode == 2
+
+    monkeypatch.setenv("JVMFLAGS", flag)
+    done = run([program, *arguments, "ls", "/"])
+    assert (done.returncode, "zookeeper" in done.stdout) == (0, True) and "goes on without this file" in done.stderr
