@@ -25,7 +25,8 @@ def test_clickhouse_gets_a_chroot_and_loses_only_the_metadata_of_one_table(opera
         members = ",".join(map(namespace.service_address, hosts))
         with client(f"{members}/apps/clickhouse", auth_data=[("digest", identity)], default_acl=CREATOR_ALL_ACL) as zk:
             zk.create("/tables/01/events/replicas/replica-1", makepath=True)
-            zk.create("/tables/01/other")
+            # A part of the list of files of BACKUP ... ON CLUSTER.
+            zk.create("/tables/01/other", bytes(1 << 20))
             assert "[replica-1]" in reader.follow("tutorials/clickhouse.md", "After a restore of ZooKeeper")
             zk.sync("/tables/01")
             assert zk.get_children("/tables/01") == ["other"]
