@@ -4673,9 +4673,9 @@ spec:
                     nullable: true
                     properties:
                       size:
-                        description: |-
-                          Size of each member's volume for transaction logs. You can raise it. You can lower it only to the size of the largest
-                          existing volume.
+                        description: >-
+                          Least size of each member's volume for transaction logs. A change works as for
+                          the data volume.
                         maxLength: 32
                         pattern: ^[0-9]{1,15}(\.[0-9]{1,3})?(Ki|Mi|Gi|Ti|Pi|Ei|k|M|G|T|P|E)?$
                         type: string
@@ -4703,9 +4703,9 @@ spec:
                     type: string
                   size:
                     default: 10Gi
-                    description: >-
-                      Size of each member's data volume. You can raise it. You can lower it only to
-                      the size of the largest existing volume.
+                    description: |-
+                      Least size of each member's data volume. If you raise it, the volumes grow. If you lower it, they keep their size, and only new
+                      volumes are smaller.
                     maxLength: 32
                     pattern: ^[0-9]{1,15}(\.[0-9]{1,3})?(Ki|Mi|Gi|Ti|Pi|Ei|k|M|G|T|P|E)?$
                     type: string
@@ -5881,9 +5881,7 @@ spec:
                 nullable: true
                 type: string
               volumes:
-                description: >-
-                  Sizes of the largest existing volumes. You can lower the sizes in
-                  `spec.storage` to these values.
+                description: Sizes of the largest existing volumes.
                 nullable: true
                 properties:
                   data:
@@ -5945,16 +5943,6 @@ spec:
           rule: >-
             size(self.metadata.name) <= 40 &&
             self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
-        - fieldPath: .spec.storage.size
-          message: "must not be less than what the largest volume has (status.volumes): a volume cannot be shrunk"
-          rule: >-
-            quantity(self.spec.storage.size).compareTo(quantity(oldSelf.spec.storage.size))
-            >= 0 || has(self.status) && has(self.status.volumes) &&
-            has(self.status.volumes.data) &&
-            quantity(self.spec.storage.size).compareTo(quantity(self.status.volumes.data)) >= 0
-        - fieldPath: .spec.storage.log.size
-          message: "must not be less than what the largest volume has (status.volumes): a volume cannot be shrunk"
-          rule: "!has(self.spec.storage.log) || !has(oldSelf.spec.storage.log) || quantity(self.spec.storage.log.size).compareTo(quantity(oldSelf.spec.storage.log.size)) >= 0 || has(self.status) && has(self.status.volumes) && has(self.status.volumes.log) && quantity(self.spec.storage.log.size).compareTo(quantity(self.status.volumes.log)) >= 0"
         - fieldPath: .spec.storage.storageClassName
           message: "cannot change with one voter, because no other member has its data: first set spec.replicas to 3"
           rule: "self.spec.replicas > 1 || (has(self.spec.storage.storageClassName) ? self.spec.storage.storageClassName : '') == (has(oldSelf.spec.storage.storageClassName) ? oldSelf.spec.storage.storageClassName : '')"

@@ -40,8 +40,6 @@ pub const ODD_MESSAGE: &str =
     "must be odd: an even number of voters tolerates no more failures than one voter fewer";
 const IMAGE_MESSAGE: &str = "must not be empty or contain spaces";
 const SIZE_MESSAGE: &str = "must be a size such as 10Gi, and more than zero";
-const GROW_MESSAGE: &str =
-    "must not be less than what the largest volume has (status.volumes): a volume cannot be shrunk";
 const MAX_MESSAGE: &str = "must not be smaller than spec.storage.size";
 const LOG_MESSAGE: &str = "cannot be added or removed: logs would be left behind";
 const CLASS_MESSAGE: &str =
@@ -55,14 +53,6 @@ const LOG_CLASS_MOVES: &str = "self.spec.replicas > 1 || !has(self.spec.storage.
     (has(self.spec.storage.log.storageClassName) ? self.spec.storage.log.storageClassName : '') == \
     (has(oldSelf.spec.storage.log.storageClassName) ? oldSelf.spec.storage.log.storageClassName : '')";
 const SOME_SIZE: &str = "quantity(self).isGreaterThan(quantity('0'))";
-/// A size may be lowered if no volume got it. Without a status, the sizes of the volumes are unknown.
-const SIZE_GROWS: &str = "quantity(self.spec.storage.size).compareTo(quantity(oldSelf.spec.storage.size)) >= 0 || \
-    has(self.status) && has(self.status.volumes) && has(self.status.volumes.data) && \
-    quantity(self.spec.storage.size).compareTo(quantity(self.status.volumes.data)) >= 0";
-const LOG_SIZE_GROWS: &str = "!has(self.spec.storage.log) || !has(oldSelf.spec.storage.log) || \
-    quantity(self.spec.storage.log.size).compareTo(quantity(oldSelf.spec.storage.log.size)) >= 0 || \
-    has(self.status) && has(self.status.volumes) && has(self.status.volumes.log) && \
-    quantity(self.spec.storage.log.size).compareTo(quantity(self.status.volumes.log)) >= 0";
 
 const SAME_ORIGIN: &str = "(has(self.spec.bootstrap) && has(self.spec.bootstrap.ensemble)) == \
     (has(oldSelf.spec.bootstrap) && has(oldSelf.spec.bootstrap.ensemble))";
@@ -85,8 +75,6 @@ const OTHER_CLAIMS: &str = "!has(self.spec.bootstrap) || !has(self.spec.bootstra
     derive = "PartialEq",
     validation = Rule::new("size(self.metadata.name) <= 40 && self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')")
         .message(NAME_MESSAGE),
-    validation = Rule::new(SIZE_GROWS).message(GROW_MESSAGE).field_path(".spec.storage.size"),
-    validation = Rule::new(LOG_SIZE_GROWS).message(GROW_MESSAGE).field_path(".spec.storage.log.size"),
     validation = Rule::new(DATA_CLASS_MOVES).message(CLASS_MESSAGE).field_path(".spec.storage.storageClassName"),
     validation = Rule::new(LOG_CLASS_MOVES).message(CLASS_MESSAGE).field_path(".spec.storage.log.storageClassName"),
     validation = Rule::new(SAME_ORIGIN).field_path(".spec.bootstrap.ensemble")
@@ -261,7 +249,8 @@ pub struct ZkEnsembleSpec {
     validation = Rule::new("has(self.log) == has(oldSelf.log)").message(LOG_MESSAGE).field_path(".log")
 )]
 pub struct StorageSpec {
-    /// Size of each member's data volume. You can raise it. You can lower it only to the size of the largest existing volume.
+    /// Least size of each member's data volume. If you raise it, the volumes grow. If you lower it, they keep their size, and only new
+    /// volumes are smaller.
     #[serde(default = "ten_gi")]
     #[schemars(schema_with = "volume_size")]
     pub size: String,
@@ -290,8 +279,7 @@ pub struct StorageSpec {
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct LogStorageSpec {
-    /// Size of each member's volume for transaction logs. You can raise it. You can lower it only to the size of the largest
-    /// existing volume.
+    /// Least size of each member's volume for transaction logs. A change works as for the data volume.
     #[schemars(schema_with = "volume_size")]
     pub size: String,
 

@@ -89,7 +89,7 @@ pub struct ZkEnsembleStatus {
     /// Size of the data, as a share of what the members have memory for. At 100%, the leader refuses writes that add data.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub memory: Option<String>,
-    /// Sizes of the largest existing volumes. You can lower the sizes in `spec.storage` to these values.
+    /// Sizes of the largest existing volumes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub volumes: Option<VolumesStatus>,
     /// The storage classes that the operator last saw in the spec. Internal to the operator: only a change of them gives members

@@ -134,7 +134,7 @@ pub(super) enum Command {
     },
     /// Change the memory, the volumes or the number of the members.
     ///
-    /// The command edits the spec. Make the same change in your manifest.
+    /// The command edits the spec, and prints the YAML for your manifest.
     Resize {
         /// The name of the ZkEnsemble.
         name: String,
@@ -181,16 +181,12 @@ pub(super) enum Command {
     },
     /// Replace a member's data with the leader's. The member retains its previous data in a quarantine directory.
     Resync {
-        /// The name of the ZkEnsemble.
-        name: String,
-        /// The id of a member, or the name of its pod.
-        member: String,
+        #[command(flatten)]
+        request: MemberRequest,
         /// Send the request to the member itself. Use this when the operator is down. It works only if the member knows that its data
         /// is corrupt or divergent.
-        #[arg(long)]
+        #[arg(long, conflicts_with = "cancel")]
         direct: bool,
-        #[command(flatten)]
-        wait: WaitArgs,
     },
     /// Give a member a new volume after its node or its disk was lost. The member copies the leader's data.
     ///
@@ -389,8 +385,11 @@ pub(super) struct RecoverArgs {
     /// The name of the ZkEnsemble.
     pub(super) name: String,
     /// The member whose data to keep.
-    #[arg(value_name = "SURVIVOR")]
-    pub(super) survivor: String,
+    #[arg(value_name = "SURVIVOR", required_unless_present = "cancel")]
+    pub(super) survivor: Option<String>,
+    /// Withdraw the request.
+    #[arg(long, conflicts_with = "survivor")]
+    pub(super) cancel: bool,
     /// Minutes until the request expires.
     #[arg(long, default_value_t = 60, value_name = "N", value_parser = minutes)]
     pub(super) minutes: u16,
@@ -431,7 +430,9 @@ mod tests {
         }
         assert!(read("zk fence zoo").is_err(), "a member is required");
         assert!(read("zk replace zoo").is_err(), "a member or --cancel is required");
-        assert!(read("zk replace zoo --cancel").is_ok());
+        for verb in ["replace", "move", "lead", "resync", "recover"] {
+            assert!(read(&format!("zk {verb} zoo --cancel")).is_ok(), "{verb}");
+        }
     }
 
     #[test]

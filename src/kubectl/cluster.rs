@@ -9,11 +9,12 @@ use kube::{Client, Config, Resource};
 use serde_json::json;
 use zk_crd::ZkEnsemble;
 
+use super::appliers;
 use super::cli::Scope;
 use super::edits::AnnotationEdit;
 
-/// The field manager of this program's changes.
-pub(super) const MANAGER: &str = "kubectl-zk";
+/// The field manager of this program's changes. Flux removes the fields of each manager whose name begins with `kubectl`.
+pub(super) const MANAGER: &str = "zk-plugin";
 
 /// One namespace of one cluster.
 pub(super) struct Cluster {
@@ -115,6 +116,7 @@ impl Cluster {
             let ensemble = self.get(name).await?;
             let edit = edit(&ensemble).with_context(|| format!("nothing was asked of {name}"))?;
             if let Some(changed) = self.annotate(&ensemble, &edit).await? {
+                appliers::warn(&appliers::of_annotation(&ensemble, &edit)?.unwrap_or_default());
                 return Ok((changed, edit));
             }
         }

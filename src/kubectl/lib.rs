@@ -8,6 +8,7 @@
 #[cfg(test)]
 extern crate zk_kubectl as _;
 
+mod appliers;
 mod backup;
 mod check;
 mod cli;
@@ -33,7 +34,7 @@ use std::process::ExitCode;
 use anyhow::{Context as _, bail};
 use clap::CommandFactory as _;
 use zk_agent::destination;
-use zk_crd::{BACKUP, DRILL, LEAD, MOVE, REPLACE, ZkEnsemble};
+use zk_crd::{BACKUP, DRILL, LEAD, MOVE, RECOVER, REPLACE, RESYNC, ZkEnsemble};
 use zk_plan::Timestamp;
 use zk_text::Plain;
 
@@ -106,18 +107,21 @@ async fn on_cluster(scope: Scope, command: Command) -> anyhow::Result<ExitCode> 
             ask(&cluster, &name, output, |zk| edits::unfence(zk, &members)).await?
         }
         Command::Resize { name, sizes } => resize(&cluster, &name, sizes, output).await?,
-        Command::Resync { name, member, direct: true, wait } => {
+        Command::Resync { request: MemberRequest { name, member: Some(member), wait, .. }, direct: true } => {
             let told = direct::resync(&cluster, &scope, &name, &member, wait.timeout).await?;
             show(&cluster.get(&name).await?, &told, output)?
         }
-        Command::Resync { name, member, wait, .. } => {
-            follow(&cluster, &name, output, wait, |zk| edits::resync(zk, &member, now)).await?
+        Command::Resync { request: args, .. } => {
+            request(&cluster, &args, output, RESYNC, edits::resync).await?
         }
         Command::Replace(args) => request(&cluster, &args, output, REPLACE, edits::replace).await?,
         Command::Move(args) => request(&cluster, &args, output, MOVE, edits::relocate).await?,
         Command::Lead { request: args, confirm } => {
             recover::confirm_lead(&cluster, &scope, &args, confirm.as_deref()).await?;
             request(&cluster, &args, output, LEAD, edits::lead).await?
+        }
+        Command::Recover(args) if args.cancel => {
+            ask(&cluster, &args.name, output, |zk| edits::cancel(zk, RECOVER)).await?
         }
         Command::Recover(args) => {
             let ensemble = cluster.get(&args.name).await?;
@@ -166,19 +170,28 @@ async fn resize(
     if log_storage.is_some() && old.spec.storage.log.is_none() {
         bail!("{name} has no volumes for its logs: use --storage");
     }
+    let volumes = old.status.as_ref().and_then(|status| status.volumes.clone()).unwrap_or_default();
+    for (wanted, largest) in [(&storage, volumes.data), (&log_storage, volumes.log)] {
+        if let (Some(wanted), Some(largest)) = (wanted, largest)
+            && zk_crd::thousandths(wanted) < zk_crd::thousandths(&largest)
+        {
+            eprintln!(
+                "A volume has {} already, and cannot shrink: only new volumes get {wanted}",
+                Plain(&largest)
+            );
+        }
+    }
+
     let patch = zk_crd::Sizes { memory, storage, log_storage, replicas }.patch(&old.spec);
     let changed = cluster.patch(name, &patch).await.map_err(cluster::explained)?;
     if changed.metadata.generation == old.metadata.generation {
         return show(&changed, &format!("{name} has these sizes already"), output);
     }
+
     let status = edits::hint(&changed, "status");
-    show(
-        &changed,
-        &format!(
-            "{name} now has {patch}. Make the same change in your manifest. {status} shows the progress"
-        ),
-        output,
-    )
+    show(&changed, &format!("{name} now has {patch}. {status} shows the progress"), output)?;
+    appliers::warn(&appliers::of_spec(&old, &patch)?);
+    Ok(())
 }
 
 /// Has the agent replay each backup, and prints the results.

@@ -141,7 +141,11 @@ pub(super) async fn prepare(
 }
 
 fn confirm(ensemble: &ZkEnsemble, args: &RecoverArgs, volumes: &Volumes) -> anyhow::Result<()> {
-    ask(ensemble, &(warning(ensemble, &args.survivor)? + &volumes.fate()), args.confirm.as_deref())
+    ask(
+        ensemble,
+        &(warning(ensemble, args.survivor.as_deref().unwrap_or_default())? + &volumes.fate()),
+        args.confirm.as_deref(),
+    )
 }
 
 /// If `lead` chooses the data of a member, lists what differs and asks the user to type the ensemble's name.
@@ -204,7 +208,7 @@ pub(super) fn edit(
     args: &RecoverArgs,
     now: Timestamp,
 ) -> anyhow::Result<AnnotationEdit> {
-    let survivor = member(ensemble, &args.survivor)?;
+    let survivor = member(ensemble, args.survivor.as_deref().unwrap_or_default())?;
     let expiry = now.checked_add(std::time::Duration::from_secs(60 * u64::from(args.minutes)))?;
     let told = format!(
         "the operator recovers {} from {} until {}; see: {} status {} --watch",
@@ -235,7 +239,13 @@ mod tests {
     }
 
     fn args(typed: &str) -> RecoverArgs {
-        RecoverArgs { name: "zoo".into(), survivor: "2".into(), minutes: 60, confirm: Some(typed.into()) }
+        RecoverArgs {
+            name: "zoo".into(),
+            survivor: Some("2".into()),
+            cancel: false,
+            minutes: 60,
+            confirm: Some(typed.into()),
+        }
     }
 
     #[test]

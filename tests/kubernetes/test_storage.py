@@ -35,8 +35,8 @@ def test_a_size_that_no_volume_gets_is_told_of_and_can_be_taken_back(operator, n
     # Kubernetes takes a request back as far as it stays above what the volume has.
     wait_until(lambda: capacities(namespace) == {"data-zoo-0": "129Mi"}, 150, "the volume has what it asks for", pause_s=0.5)
     wait_until(lambda: zoo.condition("StorageHealthy")["status"] == "True", 60, "all is well", pause_s=0.5)
-    with pytest.raises(AssertionError, match="a volume cannot be shrunk"):
-        zoo.apply(storage={"size": "64Mi"})
+    zoo.apply(storage={"size": "64Mi"}).wait_rolled_out()
+    assert capacities(namespace) == {"data-zoo-0": "129Mi"}
 
 
 def test_an_ensemble_whose_first_volumes_are_too_large_begins_with_smaller_ones(operator, namespace, story):

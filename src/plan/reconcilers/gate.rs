@@ -508,3 +508,9 @@ fn same_config_version(view: &EnsembleView<'_>) -> Result<(), GateClosed> {
     }
     Ok(())
 }
+
+/// The reason why the member must keep its data, if it is the only voter.
+pub(super) fn only_voter(context: &ReconcileContext<'_>, member: &MemberView<'_>) -> Option<String> {
+    let alone = member.voter && context.view.membership.voters.len() == 1;
+    alone.then(|| format!("{member} is the only voter: no other member has its data"))
+}

@@ -129,7 +129,10 @@ fn pins_leader(context: &ReconcileContext<'_>, waiting: SubReconciler) -> bool {
         SubReconciler::Move
         | SubReconciler::StorageClass
         | SubReconciler::DeletedClaims
+        | SubReconciler::Replacement
+        | SubReconciler::Fencing
         | SubReconciler::Lead => false,
+        SubReconciler::Divergence => resync::waits_for_running_member(context),
         // Scaling asks the leader to hand over only when it removes a voter.
         SubReconciler::Scaling => scaling::removes_voter(context),
         _ => true,

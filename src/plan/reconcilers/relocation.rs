@@ -7,12 +7,11 @@
 use zk_crd::{MOVE, Phase, RequestKind, RequestState};
 
 use super::context::ReconcileContext;
-use super::gate::{self, GateClosed};
+use super::gate::{self, GateClosed, only_voter};
 use super::handover::hand_over_first;
 use super::kept_history::{blocking_history, kept_history};
 use super::nodes::node_fault;
 use super::outcome::ReconcileOutcome;
-use super::replace::only_voter;
 use super::requests::{self, TimedRequest};
 use super::storage;
 use crate::membership::MemberId;

@@ -13,6 +13,7 @@ use zk_crd::{REPLACE, RequestKind, RequestState};
 use zk_member_api::MemberData;
 
 use super::context::ReconcileContext;
+use super::gate::only_voter;
 use super::outcome::ReconcileOutcome;
 use super::{gate, recovery, requests};
 use crate::membership::MemberId;
@@ -130,12 +131,6 @@ fn refusal(context: &ReconcileContext<'_>, request: &requests::TimedRequest) -> 
     }
 
     only_voter(context, member)
-}
-
-/// The reason why the member must keep its volume, if it is the only voter.
-pub(super) fn only_voter(context: &ReconcileContext<'_>, member: &MemberView<'_>) -> Option<String> {
-    let alone = member.voter && context.view.membership.voters.len() == 1;
-    alone.then(|| format!("{member} is the only voter: no other member has its data"))
 }
 
 /// The step that replaces the volume, or the reason why it has to wait.

@@ -32,13 +32,13 @@ use zk_crd::{RequestKind, RequestState, ResyncPolicy};
 use zk_member_api::{LogPosition, MemberData, ResyncPhase, ResyncReport};
 
 use super::context::ReconcileContext;
-use super::gate::{self, GateClosed};
+use super::gate::{self, GateClosed, only_voter};
 use super::handover::hand_over_first;
 use super::outcome::ReconcileOutcome;
 use super::reconfigure::set_role;
 use super::requests::{self, TimedRequest};
 use super::vote_bound;
-use crate::membership::MemberId;
+use crate::membership::{MemberId, Membership};
 use crate::observation::fence::Fence;
 use crate::observation::history::MemberFault;
 use crate::observation::server_status::{ServerStatus, has_faulty_files};
@@ -114,11 +114,8 @@ fn begin(context: &ReconcileContext<'_>, id: MemberId) -> ReconcileOutcome {
     let Some(member) = context.view.member(id) else {
         return ReconcileOutcome::Blocked(format!("there is no member {id} {WHAT}"));
     };
-    if member.voter && context.view.membership.voters.len() == 1 {
-        return ReconcileOutcome::Blocked(format!(
-            "{} is the only voter: there is no other copy to take over",
-            context.pod(id)
-        ));
+    if let Some(why) = only_voter(context, member) {
+        return ReconcileOutcome::Blocked(why);
     }
     if member.server_status().is_none() {
         return context.wait(id, WHAT, "it does not answer");
@@ -394,6 +391,13 @@ pub(crate) fn requested(context: &ReconcileContext<'_>) -> Option<MemberId> {
     Some(request.member)
 }
 
+/// Whether [`decide`] waits for a member that answers. Only such a resync may need a handover of its own.
+pub(crate) fn waits_for_running_member(context: &ReconcileContext<'_>) -> bool {
+    requested(context)
+        .is_none_or(|id| context.view.member(id).is_some_and(|member| member.server_status().is_some()))
+        || !context.consistency.divergent.is_empty()
+}
+
 /// Whether the resync that a user has asked for is under way on this member, according to the last status.
 pub(crate) fn runs_on_request(context: &ReconcileContext<'_>, id: MemberId) -> bool {
     valid_request(context).is_some_and(|request| request.member == id && has_begun(context, &request))
@@ -415,6 +419,13 @@ pub(crate) fn progress(
     let id = request.member;
     let has_begun = has_begun(context, request);
     let member = context.view.member_or_non_member(id);
+    if member.is_none() && !Membership::wanted(&context.ensemble.spec).contains(id) {
+        return Some(context.refuse("resync", &format!("there is no member {id}")));
+    }
+    if !has_begun && let Some(why) = member.and_then(|member| only_voter(context, member)) {
+        return Some(context.refuse("resync", &why));
+    }
+
     let Some((member, status)) = member.zip(member.and_then(MemberView::server_status)) else {
         // A request that has begun keeps that state. Otherwise a missing answer would start the resync again.
         return has_begun.then(|| (RequestState::UnderWay, format!("{} does not answer", context.pod(id))));

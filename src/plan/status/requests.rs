@@ -12,7 +12,7 @@ use zk_crd::{
     RequestKind, RequestState, RequestStatus, Word,
 };
 
-use crate::membership::MemberId;
+use crate::membership::{MemberId, Membership};
 use crate::reconcilers::context::ReconcileContext;
 use crate::reconcilers::outcome::SubReconciler;
 use crate::reconcilers::priority::Decision;
@@ -96,11 +96,19 @@ fn of_timed(
 }
 
 fn of_fence(context: &ReconcileContext<'_>, decision: &Decision) -> RequestProgress {
-    match requests::fence(context.ensemble) {
-        Err(why) => (RequestState::Refused, why),
-        Ok(ids) if ids.iter().all(|id| is_fenced(context, *id)) => (RequestState::Done, String::new()),
-        Ok(_) => (RequestState::Waiting, why_waits(context, decision, SubReconciler::Fencing)),
+    let mut open = match requests::fence(context.ensemble) {
+        Ok(ids) => ids,
+        Err(why) => return (RequestState::Refused, why),
+    };
+    open.retain(|id| !is_fenced(context, *id));
+    let Some(first) = open.first() else { return (RequestState::Done, String::new()) };
+
+    let wanted = Membership::wanted(&context.ensemble.spec);
+    if open.iter().any(|id| wanted.contains(*id) || context.view.member_or_non_member(*id).is_some()) {
+        return (RequestState::Waiting, why_waits(context, decision, SubReconciler::Fencing));
     }
+    let command = format!("{} unfence {} {first}", context.ensemble.plugin(), context.ensemble.name());
+    (RequestState::Refused, format!("there is no member {first}; to remove the request, run `{command}`"))
 }
 
 fn of_recovery(context: &ReconcileContext<'_>, decision: &Decision) -> Option<RequestProgress> {

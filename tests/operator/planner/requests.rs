@@ -217,3 +217,22 @@ fn a_fence_waits_for_a_resync_that_the_member_has_begun_itself() {
     let store = &fake.member(2).store;
     assert!(store.fenced.is_some() && store.has_data(), "{store:?}");
 }
+
+/// Fault: such a request waited for ever, and kept the leader on its failing node.
+#[test]
+fn a_request_for_a_member_that_does_not_exist_is_refused_and_pins_no_leader() {
+    for (annotation, remedy) in [(RESYNC, "resync zoo --cancel`"), (FENCE, "unfence zoo 4`")] {
+        let mut fake = Fake::settled(ensemble(3, 0));
+        let value = if annotation == FENCE { "[4]".to_owned() } else { format!("4@{}", fake.now) };
+        fake.annotate(annotation, &value);
+        let leader = fake.leader.expect("a leader");
+        fake.member(leader.0).node_problem = Some("is cordoned");
+
+        let planned = fake.run(30);
+
+        let (state, message) = answer(&planned);
+        assert_eq!(state, RequestState::Refused);
+        assert!(message.starts_with("there is no member 4") && message.ends_with(remedy), "{message}");
+        assert_ne!(fake.leader, Some(leader));
+    }
+}
