@@ -90,7 +90,7 @@ fn figures(ensemble: &ZkEnsemble, status: &ZkEnsembleStatus) -> Markup {
         ("Memory for data", status.memory.clone()),
         ("Divergent", Some(status.divergent.to_string())),
         ("Rollout", Some(format!("{} {}", rollout.phase, rollout.updated))),
-        ("Last step", rollout.last_step.clone()),
+        ("Last step", rollout.last_step.clone().filter(|_| rollout.phase != zk_crd::Phase::Complete)),
     ];
     html! {
         dl {

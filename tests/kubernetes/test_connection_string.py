@@ -11,7 +11,8 @@ from pathlib import Path
 import pytest
 from kazoo.client import KazooClient
 from zkharness import java, tools
-from zkharness.kubernetes import dns_address, kubectl, nodes_lost
+from zkharness.clients import client
+from zkharness.kubernetes import dns_address, is_ready, kubectl, nodes_lost
 from zkharness.places import REPO
 from zkharness.resources import ZkEnsemble
 from zkharness.servers import wait_until
@@ -133,3 +134,28 @@ def test_kazoo_loses_a_session_only_if_it_waits_at_the_address_of_the_lost_node(
     waited = {record.name for record in caplog.records if "socket connection error" in record.getMessage() and "refused" not in record.getMessage()}
     print(f"of {KAZOO_CLIENTS} clients, {len(waited)} waited at the silent address, and {len(expired)} lost their session")
     assert expired <= waited
+
+
+@pytest.mark.timeout(600)
+def test_the_string_reaches_a_member_beside_a_failing_sidecar_and_in_read_only_mode(operator, namespace):
+    """Fault: the members' Services led only to ready pods."""
+    image = ZkEnsemble(namespace).apply().wait_rolled_out().pods()["zoo-0"]["spec"]["containers"][0]["image"]
+    probe = {"exec": {"command": ["test", "!", "-e", "/dev/shm/fails"]}, "periodSeconds": 1}
+    sidecar = {"name": "shipper", "image": image, "command": ["bash", "-c", "trap exit TERM; sleep 999 & wait"], "readinessProbe": probe}
+    zoo = ZkEnsemble(namespace, config={"readonlymode.enabled": "true"}, podTemplate={"sidecars": [sidecar]}).apply().wait_rolled_out()
+
+    def publishing():
+        return sorted(name for name, service in namespace.list("services").items() if "member" in name and service["spec"].get("publishNotReadyAddresses"))
+
+    for pod in zoo.pods():
+        namespace.kubectl("exec", pod, "-c", "shipper", "--", "touch", "/dev/shm/fails")
+    wait_until(lambda: len(publishing()) == 3, 60, "each Service leads to its unready pod", pause_s=0.5)
+    with client(zoo.member_addresses()) as zk:
+        zk.create("/kept", b"here")
+
+    namespace.kubectl("exec", "zoo-0", "-c", "shipper", "--", "rm", "/dev/shm/fails")
+    for pod in ("zoo-1", "zoo-2"):
+        namespace.kubectl("exec", pod, "-c", "zookeeper", "--", "zk-server", "fence", "/etc/zookeeper/zoo.cfg")
+    wait_until(lambda: publishing() == ["zoo-member-1"] and not is_ready(zoo.pods()["zoo-0"]), 90, "only the read-only member is left", pause_s=0.5)
+    with client(zoo.member_addresses(), read_only=True) as zk:
+        assert zk.get("/kept")[0] == b"here"

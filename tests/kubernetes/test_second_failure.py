@@ -59,6 +59,33 @@ def test_writes_return_if_a_node_fails_while_a_member_gets_a_new_volume(operator
 
 
 @WATCHES_NODES
+def test_writes_return_if_the_new_pod_is_assigned_to_the_node_that_has_failed(operator, namespace):
+    """Fault: the PVC waited for that node, and its deletion ended the bound."""
+    zoo = ZkEnsemble(namespace, config=CONFIG).apply().wait_rolled_out()
+    leader, emptied = zoo.leader(), zoo.follower()
+    nodes = set(namespace.list("nodes"))
+
+    with writing(zoo.member_addresses(), 1, outage=True, timeout=SESSION_S) as writers:
+        namespace.kubectl("cordon", *nodes)
+        try:
+            namespace.kubectl("delete", "pvc", f"data-{emptied}", "--wait=false")
+            wait_until(lambda: zoo.status().get("voteBounds"), 90, "the operator has recorded a bound", pause_s=0.3)
+            lost_node = node_of(zoo, leader)
+            with nodes_lost(lost_node):
+                # As the scheduler does while it takes the node for healthy.
+                namespace.kubectl("annotate", "pvc", f"data-{emptied}", f"volume.kubernetes.io/selected-node={lost_node}")
+                wait_no_writes(writers)
+                namespace.kubectl("uncordon", *nodes)
+                wait_writes(writers, 5, 120)
+        finally:
+            namespace.kubectl("uncordon", *nodes)
+        wait_healed(zoo)
+
+    assert_nothing_lost(zoo.address(), [writer.history for writer in writers])
+    assert "VolumeRescheduled" in namespace.reasons("zoo") and "lostWrites" not in zoo.status()
+
+
+@WATCHES_NODES
 def test_the_status_offers_trust_before_recover_if_the_survivor_may_lack_a_commit(operator, namespace):
     zoo = ZkEnsemble(namespace, config=CONFIG).apply().wait_rolled_out()
     with client(zoo.address()) as zk:

@@ -19,9 +19,10 @@ rules:
   - apiGroups: [""]
     resources: [namespaces]
     verbs: [get]
+  # `patch` adds the annotations that keep Argo CD from pruning a pod.
   - apiGroups: [""]
     resources: [pods]
-    verbs: [get, list, watch, delete]
+    verbs: [get, list, watch, patch, delete]
   # For dry runs only: they show whether admission would refuse a member.
   - apiGroups: [""]
     resources: [pods, persistentvolumeclaims]
@@ -29,18 +30,16 @@ rules:
   - apiGroups: [""]
     resources: [pods/eviction]
     verbs: [create]
+  # On OpenShift, a change of an object's owner needs `delete`. The operator deletes no ServiceAccount and no Secret.
   - apiGroups: [""]
-    resources: [serviceaccounts]
-    verbs: [get, list, watch, create, patch]
-  - apiGroups: [""]
-    resources: [configmaps, services]
+    resources: [configmaps, serviceaccounts, services]
     verbs: [get, list, watch, create, patch, delete]
   # Only by name, never in bulk. The operator reads its own tokens, the credentials of each ZkNode, and whether the Secrets of an ensemble exist.
   # It also fetches TLS Secrets, whose private keys come with them, to recognise a member and to check what cert-manager issued.
   # `patch` renews the certificates that it issues itself.
   - apiGroups: [""]
     resources: [secrets]
-    verbs: [get, create, patch]
+    verbs: [get, create, patch, delete]
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
     verbs: [list, watch, patch, delete]

@@ -47,7 +47,16 @@ impl Applier {
             // The patch replaces the whole list, so it applies only to the version that was read.
             let patch = json!({ "metadata": { "resourceVersion": found.resource_version, "ownerReferences": owners } });
             let params = PatchParams { field_manager: Some(MANAGER.to_owned()), ..PatchParams::default() };
-            self.api(kind).patch(name, &params, &Patch::Merge(patch)).await?;
+            match self.api(kind).patch(name, &params, &Patch::Merge(patch)).await {
+                Ok(_) => {}
+                // The next reconcile reads the new version.
+                Err(kube::Error::Api(status)) if status.is_conflict() => {
+                    return Err(kube::Error::Api(status).into());
+                }
+                Err(source) => {
+                    return Err(Error::Adoption { kind: kind.kind, name: name.to_owned(), source });
+                }
+            }
             info!(
                 namespace = self.namespace,
                 ensemble = self.ensemble,

@@ -93,6 +93,7 @@ async fn a_deployment_of_another_owner_stays_although_its_pod_looks_like_an_agen
         assigned_ids: false,
         avoided_node: None,
         has_unready_voter: false,
+        serving_unready: Vec::new(),
         access: zk_plan::Access::default(),
         client_ca: None,
     };

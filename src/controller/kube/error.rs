@@ -27,6 +27,12 @@ pub enum Error {
     /// An object of a deleted resource with the same name still exists.
     #[error("the {kind} {name} of a deleted resource of this name is not gone yet")]
     StillLeaving { kind: &'static str, name: String },
+    /// An object of an earlier resource with the same name cannot get this one as its owner.
+    #[error(
+        "the operator cannot adopt the {kind} {name}, so it does not manage the ensemble: {}",
+        api_message(source)
+    )]
+    Adoption { kind: &'static str, name: String, source: kube::Error },
     /// A Service is to be created again as a load balancer, and still serves its clients as it is.
     #[error("the Service {name} waits to become a load balancer: {why}")]
     BalancerWaits { name: String, why: String },
@@ -67,6 +73,7 @@ impl Error {
             Self::Object(_) => "InvalidObject",
             Self::NameTaken(_) => "NameTaken",
             Self::StillLeaving { .. } => "StillLeaving",
+            Self::Adoption { .. } => "AdoptionFailed",
             Self::BalancerWaits { .. } => "BalancerWaits",
             Self::Action { .. } | Self::Certificate { .. } => "ActFailed",
             Self::Volume { .. } => "VolumeNotChanged",

@@ -55,6 +55,7 @@ mod pvcs;
 mod reconcile;
 mod requeue;
 mod restore;
+mod selected_node;
 mod storage;
 mod storage_classes;
 mod taken;

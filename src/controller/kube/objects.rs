@@ -146,7 +146,7 @@ impl StepContext<'_> {
                 && self.is_outgrown(set)
             {
                 if observation.fresh {
-                    self.abandon(set).await?;
+                    self.abandon(set, observation).await?;
                 } else {
                     *self.needs_fresh_read = true;
                 }

@@ -20,6 +20,7 @@ use zk_plan::Timestamp;
 use zk_plan::status::summary::RENEW_SECONDS;
 use zk_plan::template::objects::MANAGER;
 
+use super::events::Event;
 use super::{Cluster, Error};
 
 /// The shortest time until a write that changes only volatile values.
@@ -69,7 +70,7 @@ impl Cluster {
         self.write_status(ensemble, Published { status: status.clone(), at: now, renewed }, last).await
     }
 
-    /// Adds `why` to the last status and sends it as an event, when a missing permission keeps the operator from computing a new
+    /// Adds `why` to the last status and sends it as an event, when it keeps the operator from computing a new
     /// status. The status keeps the `renewedAt` of `last`, so that readers see when it is out of date. Without `last`, it gets
     /// the present time.
     ///
@@ -78,6 +79,7 @@ impl Cluster {
     pub(super) async fn publish_refusal(
         &self,
         ensemble: &ZkEnsemble,
+        reason: &str,
         why: String,
         last: &mut Option<Published>,
     ) -> Result<(), Error> {
@@ -89,7 +91,7 @@ impl Cluster {
             return Ok(());
         }
 
-        self.tell_missing_permission(ensemble, &why).await;
+        self.tell(ensemble, Event { warning: true, reason, note: &why, pod: None }).await;
         status.refusal = Some(why);
         // This flag says that the condition `Progressing` quotes `refusal`, and then readers show only the condition. The old
         // condition does not quote the new text.

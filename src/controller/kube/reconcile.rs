@@ -92,6 +92,9 @@ pub struct ReconcileResult {
     pub failure: Option<Error>,
 }
 
+/// The reason of the event about a permission that the operator's role lacks.
+const PERMISSION_MISSING: &str = "PermissionMissing";
+
 impl Cluster {
     /// Observes `ensemble`, carries out the plan, and publishes the status.
     ///
@@ -105,12 +108,16 @@ impl Cluster {
         // The futures of a reconcile hold several resources and statuses, which would fill the stack of a debug build.
         let result = Box::pin(self.observe_and_act(ensemble, memory)).await;
 
-        // Without an observation there is no new status. The old one can still name a permission that the operator lacks.
-        if result.is_err()
-            && let Some(why) = self.missing_permission(ensemble)
-            && let Err(error) = self.publish_refusal(ensemble, why, &mut memory.published).await
+        // Without an observation there is no new status. The old one can still name a cause that a user must end.
+        let cause = match &result {
+            Ok(_) => None,
+            Err(error @ Error::Adoption { .. }) => Some((error.reason(), error.to_string())),
+            Err(_) => self.missing_permission(ensemble).map(|why| (PERMISSION_MISSING, why)),
+        };
+        if let Some((reason, why)) = cause
+            && let Err(error) = self.publish_refusal(ensemble, reason, why, &mut memory.published).await
         {
-            debug!(ensemble = ensemble.name(), %error, "the status cannot name the missing permission");
+            debug!(ensemble = ensemble.name(), %error, "the status cannot name why the reconcile failed");
         }
         result
     }
@@ -336,8 +343,8 @@ impl Cluster {
         self.missing_permissions.describe(namespace, Instant::now())
     }
 
-    pub(super) async fn tell_missing_permission(&self, ensemble: &ZkEnsemble, note: &str) {
-        self.tell(ensemble, Event { warning: true, reason: "PermissionMissing", note, pod: None }).await;
+    async fn tell_missing_permission(&self, ensemble: &ZkEnsemble, note: &str) {
+        self.tell(ensemble, Event { warning: true, reason: PERMISSION_MISSING, note, pod: None }).await;
     }
 }
 
@@ -493,6 +500,7 @@ pub(super) fn desired_state<'a>(plan: &Plan, observation: &'a ClusterObservation
         // The node from which a user has asked to move a member.
         avoided_node: plan.memory.requests.iter().find_map(|request| request.node.clone()),
         has_unready_voter: has_unready_voter(plan, observation),
+        serving_unready: observed.serving_unready(),
         access: plan.access.clone(),
         client_ca: observed.client_ca(&observation.ensemble),
     }

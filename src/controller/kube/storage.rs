@@ -6,8 +6,6 @@
 //! The API server's answer shows whether a storage class allows its volumes to grow. That also works for an operator of
 //! one namespace, which may not read classes.
 
-use std::collections::BTreeMap;
-
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::api::{Api, DeleteParams, Patch, PatchParams, Preconditions};
@@ -16,7 +14,7 @@ use tracing::info;
 use zk_crd::in_words;
 use zk_plan::template::objects::{
     CLAIM_METADATA, DATA_CLAIM, LOG_CLAIM, MANAGER, OWNER_UID, STORAGE_CLASSES, claim_metadata,
-    storage_classes,
+    lacking_for_argo, storage_classes,
 };
 use zk_plan::{Disk, MemberId, Timestamp};
 
@@ -43,6 +41,7 @@ impl StepContext<'_> {
             if let Some(change) = adoption(pvc, owner) {
                 self.patch(name, &change).await?;
             }
+            self.leave_failed_node(pvc).await?;
             if self.is_ineffective(pvc, observation) {
                 self.withdraw(pvc, observation).await?;
             } else if template_of(name) == LOG_CLAIM && !self.refused_expansions.refuses(name) {
@@ -265,7 +264,22 @@ impl StepContext<'_> {
     ///
     /// # Errors
     /// The API server refused.
-    pub(super) async fn abandon(&self, set: &StatefulSet) -> Result<(), Error> {
+    pub(super) async fn abandon(
+        &self,
+        set: &StatefulSet,
+        observation: &ClusterObservation,
+    ) -> Result<(), Error> {
+        // A pod from the template of an earlier operator lacks the annotations that protect it while it has no owner.
+        let pods: Api<Pod> = Api::namespaced(self.cluster.client.clone(), self.namespace());
+        let params = PatchParams { field_manager: Some(MANAGER.to_owned()), ..PatchParams::default() };
+        for pod in observation.pods.values() {
+            let lacking = lacking_for_argo(&pod.metadata);
+            if !lacking.is_empty() {
+                let patch = Patch::Merge(json!({ "metadata": { "annotations": lacking } }));
+                pods.patch(pod.metadata.name.as_deref().unwrap_or_default(), &params, &patch).await?;
+            }
+        }
+
         let name = set.metadata.name.as_deref().unwrap_or_default();
         info!(
             namespace = self.namespace(), ensemble = self.ensemble.name(),
@@ -283,20 +297,10 @@ fn refused_expansions(status: &kube::core::Status) -> bool {
     status.is_forbidden() && status.message.contains("must support resize")
 }
 
-/// Annotations that keep Argo CD from deleting the PVCs. Argo CD treats objects with the label
-/// `app.kubernetes.io/instance` as part of the application of that name, and deletes those that are not in Git. The
-/// PVCs of a StatefulSet always have that label.
-const KEPT_BY_ARGO: [(&str, &str); 2] = [
-    ("argocd.argoproj.io/compare-options", "IgnoreExtraneous"),
-    ("argocd.argoproj.io/sync-options", "Prune=false,Delete=false"),
-];
-
-/// The patch for a PVC that belonged to an earlier resource of this name, or that Argo CD might delete. Annotations
-/// for Argo CD that a user has set stay.
+/// The patch for a PVC that belonged to an earlier resource of this name, or that Argo CD might delete.
 fn adoption(pvc: &PersistentVolumeClaim, owner: &str) -> Option<Value> {
     let label = pvc.metadata.labels.as_ref().and_then(|labels| labels.get(OWNER_UID));
-    let known = |key| pvc.metadata.annotations.as_ref().is_some_and(|all| all.contains_key(key));
-    let lacking: BTreeMap<&str, &str> = KEPT_BY_ARGO.into_iter().filter(|(key, _)| !known(*key)).collect();
+    let lacking = lacking_for_argo(&pvc.metadata);
     let ours = label.map(String::as_str) == Some(owner);
     (!ours || !lacking.is_empty())
         .then(|| json!({ "metadata": { "labels": { OWNER_UID: owner }, "annotations": lacking } }))
@@ -304,7 +308,10 @@ fn adoption(pvc: &PersistentVolumeClaim, owner: &str) -> Option<Value> {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use zk_plan::Volume;
+    use zk_plan::template::objects::KEPT_BY_ARGO;
 
     use super::super::fake::FakeApi;
     use super::super::pvcs::RefusedExpansions;

@@ -61,7 +61,8 @@ pub fn names_a_node(required: &NodeSelector) -> bool {
         let mut keys =
             term.match_expressions.iter().chain(&term.match_fields).flatten().map(|rule| rule.key.as_str());
         keys.any(|key| {
-            ["hostname", "node", "nodename", "metadata.name"].contains(&key.rsplit('/').next().unwrap_or(key))
+            ["hostname", "node", "nodeid", "nodename", "metadata.name"]
+                .contains(&key.rsplit('/').next().unwrap_or(key))
         })
     })
 }

@@ -98,7 +98,8 @@ def serve_api(machine: Machine) -> None:
     machine.serve("kube-apiserver", KUBE / "kube-apiserver", *flags(
         etcd_servers="http://127.0.0.1:2379", bind_address=machine.address, service_cluster_ip_range=place.services,
         authorization_mode="Node,RBAC", allow_privileged="true",
-        enable_admission_plugins="NodeRestriction,PodTolerationRestriction", admission_control_config_file=admission,
+        enable_admission_plugins="NodeRestriction,PodTolerationRestriction,OwnerReferencesPermissionEnforcement",
+        admission_control_config_file=admission,
         token_auth_file=place.dir / "tokens.csv", tls_cert_file=f"{keys}.crt", tls_private_key_file=f"{keys}.key",
         kubelet_client_certificate=f"{keys}.crt", kubelet_client_key=f"{keys}.key", kubelet_preferred_address_types="InternalIP",
         service_account_issuer=f"https://kubernetes.default.svc.{DOMAIN}", service_account_key_file=f"{keys}.crt",

@@ -44,6 +44,8 @@ pub struct DesiredState<'a> {
     pub avoided_node: Option<String>,
     /// Whether the server of a voter is ready and its pod is not, as with a failing sidecar.
     pub has_unready_voter: bool,
+    /// The members that serve clients although their pods are not ready.
+    pub serving_unready: Vec<MemberId>,
     /// Who may connect to the members.
     pub access: Access,
     /// The operator's CA, if clients need it.

@@ -43,7 +43,10 @@ pub fn administrator_secret(desired_state: &DesiredState<'_>, password: &str) ->
 /// A Secret called `name` with `files` of the operator's CA.
 #[must_use]
 pub fn ca_secret(ensemble: &ZkEnsemble, name: &str, files: &BTreeMap<String, ByteString>) -> Manifest {
-    Manifest::owned_by(ensemble, ObjectKind::of::<Secret>(), name, json!({ "type": "Opaque", "data": files }))
+    let body = json!({ "type": "Opaque", "data": files });
+    let mut secret = Manifest::owned_by(ensemble, ObjectKind::of::<Secret>(), name, body);
+    super::argo_cd::keep_from_argo(&mut secret.body);
+    secret
 }
 
 /// The Secret with a `sessionSecretFile` for each [`TransitionLevel`], the steps in which members change to the secret.

@@ -7,6 +7,7 @@
 //! The template of a pod and its `zoo.cfg` count for the revision: see `rendered`.
 
 mod agent;
+mod argo_cd;
 mod certificate;
 mod config_map;
 mod desired_state;
@@ -29,6 +30,7 @@ use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use serde_json::{Value, json};
 
 pub use self::agent::{AGENT, agent, runs_agent};
+pub use self::argo_cd::{KEPT_BY_ARGO, lacking_for_argo};
 pub use self::certificate::CERTIFICATE_KIND;
 pub use self::config_map::{
     client_ca_name, members_name, put_settings, recorded, revision_of_config, saved_hints,
@@ -91,6 +93,7 @@ pub(crate) fn rendered(ensemble: &Ensemble, stage: TransitionStage) -> ([Value; 
         assigned_ids: false,
         avoided_node: None,
         has_unready_voter: false,
+        serving_unready: Vec::new(),
         access: Access::default(),
         client_ca: None,
     };

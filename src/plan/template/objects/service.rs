@@ -109,6 +109,11 @@ fn of_member(desired_state: &DesiredState<'_>, id: MemberId) -> Manifest {
     let mut spec = json!({ "type": "ClusterIP", "selector": selector, "ports": service_ports(client_ports(desired_state)) });
     add_fields(&mut spec, &ip_families(desired_state));
 
+    // Not always, because the pod of a lost node would then stay in its Service, and clients would wait there.
+    if desired_state.serving_unready.contains(&id) {
+        spec["publishNotReadyAddresses"] = true.into();
+    }
+
     let mut metadata = json!({});
     if let Some(external) = &desired_state.ensemble.spec.service.per_member {
         spec["type"] = json!(external.type_);

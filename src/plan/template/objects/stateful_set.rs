@@ -11,6 +11,7 @@ use k8s_openapi::api::apps::v1::StatefulSet;
 use serde_json::{Value, json};
 use zk_crd::{InheritedMetadata, ZkEnsemble};
 
+use super::argo_cd::keep_from_argo;
 use super::desired_state::inherit;
 use super::labels::{self, OWNER_UID, stateful_set_name};
 use super::spread::spread;
@@ -91,7 +92,9 @@ pub fn stateful_set(
 ) -> Manifest {
     let ensemble = desired_state.ensemble;
     let storage = &ensemble.spec.storage;
-    let template = template.unwrap_or_else(|| pod::template(desired_state, component));
+    // As with `spread`, no member restarts for these annotations.
+    let mut template = template.unwrap_or_else(|| pod::template(desired_state, component));
+    keep_from_argo(&mut template);
 
     let data_class = storage.storage_class_name.as_deref();
     let mut pvcs = vec![pvc_template(desired_state, component, DATA_CLAIM, &storage.size, data_class)];
@@ -126,7 +129,10 @@ pub fn stateful_set(
         annotations[CLAIM_METADATA] = hash.into();
     }
 
-    desired_state.manifest::<StatefulSet>(&stateful_set_name(ensemble.name(), component), body)
+    // The ControllerRevisions inherit the annotations of their set.
+    let mut set = desired_state.manifest::<StatefulSet>(&stateful_set_name(ensemble.name(), component), body);
+    keep_from_argo(&mut set.body);
+    set
 }
 
 /// The classes that the resource names for data and logs, with a comma between them.

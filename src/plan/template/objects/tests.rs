@@ -57,6 +57,7 @@ fn desired_state(ensemble: &Ensemble) -> DesiredState<'_> {
         assigned_ids: false,
         avoided_node: None,
         has_unready_voter: false,
+        serving_unready: Vec::new(),
         access: Access::decide(ensemble, Default::default(), &crate::Policies::default()),
         client_ca: None,
     }
