@@ -317,6 +317,13 @@ setup_released() (
   say "releases ready: $RELEASED_COMMITS"
 )
 
+fetch_argo_cd() {
+  say "fetching Argo CD $ARGO_CD_VERSION"
+  have micromamba && micromamba create --quiet --yes --override-channels -c conda-forge -p "$1/prefix" "argocd-cli=$ARGO_CD_VERSION" redis-server >/dev/null
+}
+
+setup_argo_cd() { fill "$ZKE_CACHE/argo-cd-$ARGO_CD_VERSION" fetch_argo_cd || die "Argo CD could not be fetched: it needs micromamba"; }
+
 setup_cert_manager() { setup_go && "$REPO_DIR/tests/harness/cluster/cert-manager/build.sh" >/dev/null; }
 
 setup_kube_router() {
@@ -363,6 +370,7 @@ setup_full() {
   setup_newest
   setup_oldest
   setup_cert_manager
+  setup_argo_cd
   setup_kube_router
   setup_released
   setup_s3
@@ -384,7 +392,7 @@ profile) setup_profile ;;
 test) setup_test ;;
 full) setup_full ;;
 deny) setup_deny && setup_python ;;
-e2e) setup_build && setup_java && setup_s3 && setup_python && setup_chdb && setup_any_helm && setup_released && setup_cert_manager && { [ -n "${E2E_KUBECONFIG:-}" ] || { setup_newest && setup_kube_router; }; } ;;
+e2e) setup_build && setup_java && setup_s3 && setup_python && setup_chdb && setup_any_helm && setup_released && setup_cert_manager && setup_argo_cd && { [ -n "${E2E_KUBECONFIG:-}" ] || { setup_newest && setup_kube_router; }; } ;;
 acceptance) setup_build && setup_java && setup_python && setup_acceptance ;;
 applications) setup_java && setup_python && setup_applications ;;
 cluster) setup_cluster ;;

@@ -49,8 +49,11 @@ class ZkEnsemble:
     def apply(self, **changes: object) -> Self:
         """Applies the resource, with changes of its spec if there are any."""
         self.spec = merged(self.spec, changes)
-        self.namespace.apply({"apiVersion": "zkensemble.dev/v1alpha1", "kind": "ZkEnsemble", "metadata": {"name": self.name}, "spec": self.spec})
+        self.namespace.apply(self.manifest())
         return self
+
+    def manifest(self) -> Json:
+        return {"apiVersion": "zkensemble.dev/v1alpha1", "kind": "ZkEnsemble", "metadata": {"name": self.name}, "spec": self.spec}
 
     def kubectl(self, verb: str, *arguments: object, **options: Unpack[CallOptions]) -> str:
         return self.namespace.kubectl(verb, "zke", self.name, *arguments, **options)

@@ -30,6 +30,11 @@ def versitygw() -> str:
     return _find("versitygw", "versitygw-*")
 
 
+def argo_cd(program: str) -> str:
+    """`argocd`, or the `redis-server` that it needs."""
+    return _find(program, "argo-cd-*/prefix/bin")
+
+
 def azurite() -> str:
     return _find("azurite-blob", "azurite-*/node_modules/.bin")
 
