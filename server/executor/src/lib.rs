@@ -305,8 +305,8 @@ pub fn trust_stopped<D: Disk>(
         return store.trust(now_ms);
     };
 
-    // Only intact files change their mode. A person who overrules damage may not have noticed yet that the list of members is missing.
-    if store.permit_change_of_mode()? {
+    // Only intact files are detached. A person who overrules damage may not have noticed yet that the list of members is missing.
+    if store.detach_from_voters()? {
         let last = intact.last_logged;
         return Ok(Ok(TrustedHistory { last, logged: last, kept: None }));
     }

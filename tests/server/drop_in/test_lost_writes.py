@@ -335,7 +335,7 @@ def test_a_member_does_not_run_standalone_beside_the_other_voters(hosts):
 
 
 @pytest.mark.parametrize("others", ["old", "new"])
-def test_a_copy_that_has_served_standalone_joins_other_voters_only_as_a_person_says(hosts, others):
+def test_a_copy_that_has_served_standalone_joins_only_empty_voters(hosts, others):
     """Fault: its log was the longest of the epoch, so it won the election, and undid the writes of two intact members."""
     hosts.start()
     hosts.write("old")
@@ -350,13 +350,14 @@ def test_a_copy_that_has_served_standalone_joins_other_voters_only_as_a_person_s
     hosts.stop()
 
     hosts[1].shell("cp member.cfg zoo.cfg")
-    assert hosts[1].launch().process.wait(READY_TIMEOUT_S) == 2
-    assert "have served standalone as a copy" in hosts[1].said()
     if others == "old":
+        boot(hosts, 2)
+        assert hosts[1].launch().process.wait(READY_TIMEOUT_S) == 2
+        assert "have served standalone as a copy" in hosts[1].said()
+        hosts.stop(2)
         hosts.run(MOVE_AWAY, 1)
     else:
         hosts.run(MOVE_AWAY, 2, 3)
-        hosts[1].shell("zk-server trust zoo.cfg")
 
     for _ in range(2):
         hosts.start()

@@ -93,8 +93,9 @@ def test_writes_of_a_standalone_server_are_kept_although_the_ensemble_has_their_
                 zk.create(f"/at-{member.sid}-", sequence=True)
     forked.stop()
     forked.config.write_text(config)
-    # Without this, it refuses to start beside other voters.
-    subprocess.run([server_binary(), "trust", forked.config], check=True)
+    # A server of 0.4.0 writes no trailer, so nothing says that these files have served standalone.
+    lineage = forked.data / "version-2/lineage"
+    lineage.write_bytes(lineage.read_bytes()[:-16])
     assert unusual(zoo, forked.start())["HistoryKept"] == 1
 
 

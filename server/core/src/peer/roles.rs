@@ -34,10 +34,6 @@ const MEMBERS_MISSING: &str = "this server has been a member of an ensemble, and
      so that writes would be lost. Put the server.N lines of all members back. If the others are gone for good, leave only the line \
      of this server, and set standaloneEnabled=false. If these files are a copy that will never join them, run `zk-server trust`";
 
-const COPY_JOINS: &str = "these files have served standalone as a copy, so their history may have parted from that of the other \
-     voters, and could replace it. To join the ensemble that they come from, move version-2 away in dataDir and dataLogDir, and start \
-     this server again. If the other voters are new and empty, run `zk-server trust`";
-
 impl Peer {
     /// Ends the role. The next one begins when all disk operations are complete.
     pub(super) fn leave(&mut self, parts: &mut CtxParts<'_>, why: &str) {
@@ -230,8 +226,8 @@ impl Peer {
             // So a standalone server always gets the shortest backoff after a failed write. A member of an ensemble resets the
             // count only when a write has succeeded in a role that serves.
             self.disk_failures = 0;
-        } else if self.is_detached_copy_among_voters() {
-            return self.halt(parts, HaltReason::Misconfigured(COPY_JOINS.to_owned()));
+        } else if let Some(reason) = self.refusal_of_detached_copy() {
+            return self.halt(parts, reason);
         } else if self.adopt_announced_members(parts) {
             // Another member's vote has announced a newer configuration, which is being written. The next role begins when that
             // is in force, so that the election counts the right voters.
@@ -243,12 +239,6 @@ impl Peer {
         }
         // An action that came while the disk was read has waited until here.
         self.begin_action(parts);
-    }
-
-    /// A standalone server goes on in the epoch of its files. So its log may be the longest, and yet lack the others' writes.
-    fn is_detached_copy_among_voters(&self) -> bool {
-        let has_other_voters = self.member.quorum().voters().into_iter().any(|id| id != self.member.my_id());
-        has_other_voters && self.member.lineage_tracker.is_detached()
     }
 
     /// The leader to which this member returns without an election, to ask for a snapshot.

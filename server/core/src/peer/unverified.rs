@@ -15,7 +15,7 @@ use zk_jute::{Epoch, ServerId, Zxid};
 
 use super::{CtxParts, Peer, RoleState};
 use crate::admin_actions::Marker;
-use crate::effect::PersistOp;
+use crate::effect::{HaltReason, PersistOp};
 use crate::election::Round;
 use crate::mutants::{mutant, mutate};
 use crate::recovery::data_state::VotingRule;
@@ -24,6 +24,9 @@ use crate::recovery::voting::{
     AdminOverride, UnverifiedCause, VoteDecision, VoteInput, VoteSettings, VoteStep, decide_vote,
     lacks_candidate,
 };
+
+const COPY_JOINS: &str = "these files have served standalone as a copy, and another voter has data that they could replace. To join \
+     that ensemble, move version-2 away in dataDir and dataLogDir, and start this server again";
 
 /// What this member knows of its own data.
 impl Peer {
@@ -50,10 +53,20 @@ impl Peer {
         let lacks_logged_commit = member.journal.durable() < self.replies.match_zxid();
         mutate!(mutant!("match_zxid_ignored") => lacks_logged_commit = member.journal.durable() < Zxid::ZERO);
         // `Trusted` means that the files were accepted as they are, by a person or by `resume_with_own_log`.
-        if lacks_logged_commit && self.vote_recovery.admin_override < AdminOverride::Trusted {
+        let is_accepted = self.vote_recovery.admin_override >= AdminOverride::Trusted;
+        if (lacks_logged_commit || self.member.is_detached_copy_among_voters()) && !is_accepted {
             return Some(UnverifiedCause::Restored);
         }
         None
+    }
+
+    /// A standalone server goes on in the epoch of its files. So its log may be the longest, and yet lack the others' writes. It may
+    /// therefore grow only into an ensemble of empty voters.
+    pub(super) fn refusal_of_detached_copy(&self) -> Option<HaltReason> {
+        let mut histories = self.replies.histories();
+        let meets_data = self.member.is_detached_copy_among_voters()
+            && histories.any(|(_, history)| history.has_leader || history.report.last_acked.1 > Zxid::ZERO);
+        meets_data.then(|| HaltReason::Misconfigured(COPY_JOINS.to_owned()))
     }
 
     /// The position that the loaded files prove.

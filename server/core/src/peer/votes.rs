@@ -65,6 +65,11 @@ impl Peer {
         let is_voter = self.member.quorum().is_voter(from);
         if is_voter {
             self.hear_report(parts, from, notification, report);
+            if matches!(self.role, RoleState::Looking(_))
+                && let Some(reason) = self.refusal_of_detached_copy()
+            {
+                return self.halt(parts, reason);
+            }
             // An admin action that polls the voters takes the notification as an answer.
             self.action_heard(parts, from, notification);
         } else {

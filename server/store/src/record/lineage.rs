@@ -104,21 +104,19 @@ impl<D: Disk> Store<D> {
         let _ = file.and_then(|mut file| file.write_at(0, &self.encode_lineage(lineage)));
     }
 
-    /// Lets the files of a member serve standalone, or such files serve in an ensemble again, as a person asks with `zk-server trust`.
-    /// Returns false if they need no such permission.
+    /// Lets the files of a member serve without its other voters, as a person asks with `zk-server trust`. Returns false if they
+    /// need no such permission.
     ///
     /// # Errors
     /// The file cannot be written.
-    pub fn permit_change_of_mode(&self) -> Result<bool, StoreError> {
+    pub fn detach_from_voters(&self) -> Result<bool, StoreError> {
         let lineage = read(&self.disk, &self.layout);
-        let is_refused = if self.cfg.asks_voters { lineage.is_detached } else { lineage.has_other_voters };
-        if !is_refused {
+        if self.cfg.asks_voters || !lineage.has_other_voters {
             return Ok(false);
         }
 
-        let permitted =
-            encode(&Lineage { has_other_voters: false, is_detached: !self.cfg.asks_voters, ..lineage });
-        files::write_whole(&self.disk, &self.layout.in_snap_dir(LINEAGE), &permitted)?;
+        let detached = encode(&Lineage { has_other_voters: false, is_detached: true, ..lineage });
+        files::write_whole(&self.disk, &self.layout.in_snap_dir(LINEAGE), &detached)?;
         Ok(true)
     }
 

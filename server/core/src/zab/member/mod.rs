@@ -264,6 +264,12 @@ impl MemberState {
         self.data_state.become_intact();
     }
 
+    /// Whether these files have last served standalone as a copy, and the list of members now has other voters.
+    pub(crate) fn is_detached_copy_among_voters(&self) -> bool {
+        let is_other = |id| id != self.config.my_id;
+        self.lineage_tracker.is_detached() && self.quorum.voters().into_iter().any(is_other)
+    }
+
     pub(crate) fn record_match_zxids(&mut self, match_zxids: impl IntoIterator<Item = (ServerId, Zxid)>) {
         self.lineage_tracker.record_match_zxids(match_zxids, &self.quorum, self.config.my_id);
     }
@@ -443,6 +449,12 @@ impl Ctx<'_> {
         // An earlier attempt may have told the loads to leave the end of the log out of the tree. This role no longer needs that.
         self.member.load.unapplied = None;
         self.member.attempts_without_quorum = 0;
+
+        // The other voters now have data too, so a restart must not take these files for a detached copy any more.
+        if self.member.is_detached_copy_among_voters() {
+            self.member.record_match_zxids([]);
+            self.record_lineage();
+        }
 
         self.end_parking(epoch, takes_clients);
         self.begin_local_sessions();
