@@ -27,9 +27,11 @@ pub(super) fn text(ensemble: &ZkEnsemble, file: &Path, layout: &Layout, objects:
         let directory = layout.secret_directory(&secret).unwrap_or_default();
         secure = format!("\n    with TLS   {servers}\n    CA         {directory}/{AUTHORITY}");
     }
-    let mut login = String::new();
+    let (mut login, mut kazoo_login) = (String::new(), String::new());
     if ensemble.spec.auth.as_ref().is_some_and(|auth| auth.required) {
-        login = format!(" -Dzookeeper.{SUPER_PASSWORD_FILE}={}", layout.token_file().unwrap_or_default());
+        let password = layout.token_file().unwrap_or_default();
+        login = format!(" -Dzookeeper.{SUPER_PASSWORD_FILE}={password}");
+        kazoo_login = format!(", auth_data=[('digest', 'super:' + open('{password}').read().strip())]");
     }
     let first = addresses.first().copied();
     let (client, admin) = first.map_or((0, 0), |at| (at.client_port, at.admin_port));
@@ -44,7 +46,7 @@ pub(super) fn text(ensemble: &ZkEnsemble, file: &Path, layout: &Layout, objects:
     logs       {root}/{name}-ID/server.log
     try
       {shell} -server {clients}{login}
-      python3 -c \"from kazoo.client import KazooClient as K; k = K('{clients}'); k.start(); print(k.get_children('/'))\"
+      python3 -c \"from kazoo.client import KazooClient as K; k = K('{clients}'{kazoo_login}); k.start(); print(k.get_children('/'))\"
       curl -s http://127.0.0.1:{admin}/commands/member
       echo srvr | nc 127.0.0.1 {client}
     then edit {file} (spec.replicas, a config key, the image, the annotation
