@@ -50,6 +50,7 @@ setup_applications() {
   [ -d /usr/share/zoneinfo ] || apt_install tzdata
   apt_has postgresql || apt_update
   setup_chdb
+  setup_s3
   application_jars flink "$FLINK_VERSION"
   application_jars hbase "$HBASE_VERSION"
   application_jars bookkeeper "$BOOKKEEPER_VERSION"
