@@ -1,16 +1,12 @@
 """Who may see the operator's metrics and its status page, and what the operator does without a permission."""
 
 import json
-import os
-import re
-import subprocess
 from urllib.error import HTTPError
-from urllib.request import urlopen
 
 import pytest
 from zkharness.charts import CHART, Release
-from zkharness.kubernetes import kubectl, user_environment
-from zkharness.operators import Operator
+from zkharness.kubernetes import kubectl
+from zkharness.operators import Operator, forwarded_page
 from zkharness.policies import http_status
 from zkharness.resources import ZkEnsemble
 from zkharness.servers import wait_until
@@ -35,14 +31,7 @@ def test_another_pod_gets_metrics_and_probes_and_only_a_port_forward_gets_the_pa
     answers = {path: http_status(other, f"http://{one['status']['podIP']}:8080{path}") for path in ("/", "/metrics", "/live", "/ready")}
     assert answers == {"/": 403, "/metrics": 200, "/live": 200, "/ready": 200}
 
-    command = ["kubectl", "port-forward", "-n", namespace.name, "deployment/zk-operator", ":8080"]
-    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, env=os.environ | user_environment()) as forward:
-        try:
-            (address,) = re.findall(r"127\.0\.0\.1:\d+", forward.stdout.readline())
-            with urlopen(f"http://{address}/", timeout=30) as page:
-                assert b"<html" in page.read()
-        finally:
-            forward.kill()
+    assert "<html" in forwarded_page(namespace, "deployment/zk-operator")
 
 
 def test_only_users_who_may_get_them_see_metrics_and_page(crd, namespace, role, tmp_path):

@@ -49,7 +49,7 @@ def test_an_applier_undoes_no_request_and_deletes_only_what_leaves_git(operator,
 
             follower = zoo.follower()
             namespace.zk("fence", "zoo", follower)
-            wait_until(lambda: request("Fence") == "Done", 60, "the member is fenced", pause_s=0.5)
+            wait_until(lambda: request("fence") == "Done", 60, "the member is fenced", pause_s=0.5)
             namespace.zk("pause", "zoo")
             namespace.zk("resync", "zoo", follower)
             commit(rollout={"drainSeconds": 20, "progressDeadlineSeconds": 700})
@@ -57,7 +57,7 @@ def test_an_applier_undoes_no_request_and_deletes_only_what_leaves_git(operator,
 
             namespace.zk("unfence", "zoo")
             namespace.zk("resume", "zoo")
-            wait_until(lambda: request("Resync") == "Done", 120, "the resync is done", pause_s=0.5)
+            wait_until(lambda: request("resync") == "Done", 120, "the resync is done", pause_s=0.5)
             zoo.wait_rolled_out()
             wait_writes(writers)
             assert namespace.uids("pods") == pods

@@ -1,7 +1,6 @@
 """The operator as its chart installs it: with the project's own image, no rights but the chart's, and nothing but restricted pods."""
 
 import shutil
-from urllib.request import urlopen
 
 import pytest
 import yaml
@@ -9,6 +8,7 @@ from zkharness.charts import CHART, Release
 from zkharness.clients import client
 from zkharness.incidents import timed
 from zkharness.kubernetes import Namespace, kubectl, nodes_lost
+from zkharness.operators import forwarded_page
 from zkharness.resources import ZkEnsemble
 from zkharness.servers import wait_until
 
@@ -114,8 +114,7 @@ def test_the_second_replica_shows_the_ensembles_and_acts_soon_after_the_loss_of_
     acting = operators.pop(namespace.get("lease", "zk-operator")["spec"]["holderIdentity"].partition("_")[0])
     (standby,) = operators.values()
 
-    with urlopen(f"http://{standby['status']['podIP']}:8080/", timeout=5) as page:
-        assert "zoo-0" in page.read().decode()
+    assert "zoo-0" in forwarded_page(namespace, f"pod/{standby['metadata']['name']}")
 
     with nodes_lost(acting["spec"]["nodeName"]), timed("from the loss of its node until the operator acts", 60):
         zoo.annotate("pause", "true")

@@ -130,14 +130,16 @@ def test_a_member_with_copied_files_waits_for_an_absent_voter_until_the_user_end
 
 
 @pytest.mark.timeout(600)
-def test_a_restore_of_all_objects_into_another_namespace_never_dials_the_original(operator, namespace, tmp_path):
+@pytest.mark.timeout(600)
+@pytest.mark.parametrize("tls", [None, {"quorum": {"enabled": False}}], ids=["default", "no TLS"])
+def test_a_restore_of_all_objects_into_another_namespace_never_dials_the_original(operator, namespace, tmp_path, tls):
     """Fault: the restored ConfigMap named the pods of the original. The copy joined them, and the original lost writes."""
     with contextlib.ExitStack() as stack:
         drill = Namespace("drill")
         stack.callback(drill.delete)
         stack.callback(Operator(drill, tmp_path / "drill.log").start().stop)
         # The first run of the copy only makes its PVCs.
-        zoo, copy = ZkEnsemble(namespace).apply(), ZkEnsemble(drill).apply()
+        zoo, copy = ZkEnsemble(namespace, tls=tls).apply(), ZkEnsemble(drill, tls=tls).apply()
         with client(zoo.wait_rolled_out().address()) as zk:
             zk.create("/both", b"copied")
         for pod in zoo.pods():
@@ -148,7 +150,11 @@ def test_a_restore_of_all_objects_into_another_namespace_never_dials_the_origina
         restore(volumes, archives_of(volumes_of(zoo)))
         with writing(zoo.address(), 1) as writers:
             restore_objects(drill, saved_objects(namespace))
-            drill.wait_ready(3)
+            if tls is None:
+                # The pods start with the certificate of the original. They accept each other once the operator has issued their own.
+                wait_until(lambda: [pod["status"]["phase"] for pod in copy.pods().values()] == ["Running"] * 3, 90, "the pods run", pause_s=1)
+                copy.apply()
+            drill.wait_ready(3, timeout_s=180)
             with client(copy.address()) as zk:
                 zk.create("/own")
                 assert sorted(zk.get_children("/")) == ["both", "own", "zookeeper"]

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 from kazoo.client import KazooClient
 from zkharness import java, tools
-from zkharness.clients import client
+from zkharness.clients import client as connected
 from zkharness.kubernetes import dns_address, is_ready, kubectl, nodes_lost
 from zkharness.places import REPO
 from zkharness.resources import ZkEnsemble
@@ -150,12 +150,12 @@ def test_the_string_reaches_a_member_beside_a_failing_sidecar_and_in_read_only_m
     for pod in zoo.pods():
         namespace.kubectl("exec", pod, "-c", "shipper", "--", "touch", "/dev/shm/fails")
     wait_until(lambda: len(publishing()) == 3, 60, "each Service leads to its unready pod", pause_s=0.5)
-    with client(zoo.member_addresses()) as zk:
+    with connected(zoo.member_addresses()) as zk:
         zk.create("/kept", b"here")
 
     namespace.kubectl("exec", "zoo-0", "-c", "shipper", "--", "rm", "/dev/shm/fails")
     for pod in ("zoo-1", "zoo-2"):
         namespace.kubectl("exec", pod, "-c", "zookeeper", "--", "zk-server", "fence", "/etc/zookeeper/zoo.cfg")
     wait_until(lambda: publishing() == ["zoo-member-1"] and not is_ready(zoo.pods()["zoo-0"]), 90, "only the read-only member is left", pause_s=0.5)
-    with client(zoo.member_addresses(), read_only=True) as zk:
+    with connected(zoo.member_addresses(), read_only=True) as zk:
         assert zk.get("/kept")[0] == b"here"

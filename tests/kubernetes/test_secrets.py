@@ -13,6 +13,7 @@ from zkharness.charts import CHART, Release
 from zkharness.clients import client
 from zkharness.kubernetes import Namespace, host_address, secret
 from zkharness.leaks import MARK, Echo, leaks
+from zkharness.operators import forwarded_page
 from zkharness.resources import ZkEnsemble
 from zkharness.servers import wait_until
 
@@ -87,10 +88,12 @@ def published(namespace: Namespace) -> dict[str, str]:
     texts = {"events": namespace.kubectl("get", "events", "-o", "yaml"), "kubectl zk status": namespace.zk("status")}
     for kind in ("zke", "zknode"):
         texts |= {f"status of {kind} {name}": json.dumps(found["status"]) for name, found in namespace.list(kind).items()}
-    paths = {"zookeeper": ["metrics", "commands/member", "commands/configuration"], "agent": ["report"], "zk-operator": ["metrics", ""]}
+    paths = {"zookeeper": ["metrics", "commands/member", "commands/configuration"], "agent": ["report"], "zk-operator": ["metrics"]}
     for name, pod in namespace.list("pods", "-l", "app.kubernetes.io/name").items():
         container = pod["spec"]["containers"][0]["name"]
         texts[f"log of {name}"] = namespace.kubectl("logs", name, "--container", container)
+        if container == "zk-operator":
+            texts[f"page of {name}"] = forwarded_page(namespace, f"pod/{name}")
         for path in paths[container]:
             with urlopen(f"http://{pod['status']['podIP']}:8080/{path}", timeout=30) as answer:
                 texts[f"{name}/{path}"] = answer.read().decode()

@@ -2,6 +2,7 @@
 
 import itertools
 import os
+import re
 import signal
 import subprocess
 from pathlib import Path
@@ -11,7 +12,7 @@ from urllib.request import Request, urlopen
 import pytest
 
 from . import roles
-from .kubernetes import Namespace
+from .kubernetes import Namespace, user_environment
 from .places import REPO
 from .ports import free_port
 from .servers import STOP_TIMEOUT_S, server_binary, wait_until
@@ -26,6 +27,19 @@ READS_VOLUMES = pytest.mark.parametrize("operator", [{"has_cluster_role": True}]
 # The operator logs these for each request that its role does not allow.
 LACKS_PERMISSION = "the operator's role lacks a permission"
 LACKS_OPTIONAL_PERMISSION = "the operator's role lacks an optional permission"
+
+
+def forwarded_page(namespace: Namespace, target: str) -> str:
+    """The status page of an installed operator, which answers only a port-forward."""
+    command = ["kubectl", "port-forward", "-n", namespace.name, target, ":8080"]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, env=os.environ | user_environment()) as forward:
+        try:
+            assert forward.stdout
+            (address,) = re.findall(r"127\.0\.0\.1:\d+", forward.stdout.readline())
+            with urlopen(f"http://{address}/", timeout=30) as page:
+                return str(page.read().decode())
+        finally:
+            forward.kill()
 
 
 class Operator:
