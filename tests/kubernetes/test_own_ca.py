@@ -17,6 +17,8 @@ from zkharness.writers import assert_nothing_lost, writing
 SECRETS = ("zoo.tls-acts", "zoo.tls-copy-acts")
 # A server without credentials that asks to observe, and prints what it then has of the data.
 STRANGER = """cd /tmp && mkdir -p data && echo 99 > data/myid && printf '%s\\n' "$@" > zoo.cfg
+# DNS remembers for 30 s that the name of a new pod was missing.
+for host in $(grep -o 'zoo-[0-9][^:]*' zoo.cfg); do until getent hosts "$host" >/dev/null; do sleep 1; done; done
 timeout 12 zk-server start --config zoo.cfg > log 2>&1; grep -rl data-canary data; true"""
 
 
@@ -46,7 +48,7 @@ def test_without_enforced_policies_a_stranger_cannot_act_as_a_member(operator, n
     with visitor(zoo, "stranger") as pod:
         settings = ["dataDir=/tmp/data", "tickTime=500", "initLimit=10", "syncLimit=5", "peerType=observer", "clientPort=2181"]
         settings += [line.partition(";")[0] for line in members] + [f"server.99={pod['status']['podIP']}:2888:3888:observer"]
-        copied = namespace.kubectl("exec", "-n", pod["metadata"]["namespace"], "idle", "--", "sh", "-c", STRANGER, "sh", *settings)
+        copied = namespace.kubectl("exec", "-n", pod["metadata"]["namespace"], "idle", "--", "sh", "-c", STRANGER, "sh", *settings, timeout_s=120)
     assert bool(copied) == is_copied
 
 
