@@ -119,7 +119,7 @@ pub enum Reason {
     HandshakeFailed,
     /// A Secret that members need does not exist. Running members go on, and no member can start.
     SecretMissing,
-    /// The Secret of `spec.auth` has no valid `jaas.conf`, or a Secret of `spec.tls` lacks a file or the members' host name. Running members
+    /// The Secret of `spec.auth` has no valid `jaas.conf`, or a Secret of `spec.tls` lacks a file, the right key or the members' host name. Running members
     /// keep the last good files, and no member can start with that Secret.
     SecretInvalid,
     /// cert-manager has not issued the certificate that `issuerRef` asks for, or its Secret has no `ca.crt`.

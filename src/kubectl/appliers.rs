@@ -32,7 +32,9 @@ fn applier<'a>(ensemble: &'a ZkEnsemble, path: &[&str]) -> Option<&'a str> {
 pub(super) fn of_spec(before: &ZkEnsemble, patch: &Value) -> anyhow::Result<String> {
     let advice = match applier(before, &["spec"]) {
         Some(manager) => {
-            format!("{manager} applies this resource, and can undo the change. Commit this to its manifest:")
+            format!(
+                "The field manager {manager} applies this resource, and can undo the change. Commit this to its manifest:"
+            )
         }
         None => "Make the same change in your manifest:".to_owned(),
     };
@@ -44,7 +46,8 @@ pub(super) fn of_annotation(before: &ZkEnsemble, edit: &AnnotationEdit) -> anyho
     let key = edit.annotation;
     let Some(manager) = applier(before, &["metadata", "annotations", key]) else { return Ok(None) };
 
-    let warning = format!("{manager} applies the annotation {key}, and can undo the change.");
+    let warning =
+        format!("The field manager {manager} applies the annotation {key}, and can undo the change.");
     Ok(Some(match &edit.value {
         None => format!("{warning} Remove it from the manifest.\n"),
         Some(value) => {
@@ -83,7 +86,7 @@ mod tests {
             ("kubectl-create", "Update", false),
         ] {
             let text = of_spec(&managed_by(manager, operation), &patch).expect("a text");
-            assert_eq!(text.starts_with(manager), is_named, "{text}");
+            assert_eq!(text.contains(manager), is_named, "{text}");
             assert!(text.ends_with(":\nspec:\n  replicas: 5\n"), "{text}");
         }
     }

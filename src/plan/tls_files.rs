@@ -1,7 +1,7 @@
 //! Checks the TLS Secrets that a user provides, before a member restarts with them.
 //!
-//! It finds only what is certain to fail, because a fault keeps all members from starting. A member checks more, such as whether the key
-//! fits the certificate.
+//! It finds only what is certain to fail, because a fault keeps all members from starting. A member checks more, such as whether the CA
+//! has signed the certificate.
 
 use std::collections::BTreeSet;
 
@@ -22,13 +22,19 @@ pub fn provided_secrets(ensemble: &ZkEnsemble) -> BTreeSet<&str> {
     named.filter(|secret| !issuers(ensemble).contains_key(secret)).collect()
 }
 
-/// Why no member can work with `secret`. `file` gives the content of one of its keys, and `hosts` are the host names of its certificate,
-/// if it has any. The text quotes no content.
+/// What an adapter has found in the certificate of a Secret. It has the default values if it cannot be read.
+#[derive(Debug, Default)]
+pub struct CertificateFacts {
+    pub hosts: Vec<String>,
+    pub is_for_another_key: bool,
+}
+
+/// Why no member can work with `secret`. `file` gives the content of one of its keys. The text quotes no content.
 pub fn fault<'a>(
     ensemble: &Ensemble,
     secret: &str,
     file: impl Fn(&str) -> Option<&'a [u8]>,
-    hosts: &[String],
+    certificate: &CertificateFacts,
 ) -> Option<String> {
     let authority = needs_authority(ensemble, secret).then_some((AUTHORITY, "CERTIFICATE"));
     for (key, label) in [(CERTIFICATE, "CERTIFICATE"), (KEY, "PRIVATE KEY")].into_iter().chain(authority) {
@@ -36,6 +42,11 @@ pub fn fault<'a>(
         if !zk_text::file::decode(bytes).contains(label) {
             return Some(format!("{key} has no {} in PEM", label.to_lowercase()));
         }
+    }
+
+    let CertificateFacts { hosts, is_for_another_key } = certificate;
+    if *is_for_another_key {
+        return Some(format!("the first certificate in {CERTIFICATE} is not for the key in {KEY}"));
     }
 
     // Members that verify each other would refuse the first one that restarts with it.

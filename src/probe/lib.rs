@@ -20,7 +20,7 @@ use zk_plan::ServerStatus;
 pub use self::admin_actions::{action, action_for};
 pub use self::http::ProbeError;
 use self::http::Question;
-pub use self::tls::{MemberTls, host_names, provider};
+pub use self::tls::{MemberTls, host_names, is_for_another_key, provider};
 pub use self::transfer::{AdminPort, Seed, download};
 
 /// Longest time for a member to send its server status. It is short compared to the two samples that a rollout waits for, and

@@ -14,10 +14,14 @@ use tokio_rustls::rustls::crypto::{
     CryptoProvider, WebPkiSupportedAlgorithms, ring, verify_tls13_signature_with_raw_key,
 };
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
-use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, SubjectPublicKeyInfoDer, UnixTime};
+use tokio_rustls::rustls::pki_types::{
+    CertificateDer, PrivateKeyDer, ServerName, SubjectPublicKeyInfoDer, UnixTime,
+};
+use tokio_rustls::rustls::sign::CertifiedKey;
 use tokio_rustls::rustls::version::TLS13;
 use tokio_rustls::rustls::{
-    CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
+    CertificateError, ClientConfig, DigitallySignedStruct, Error, InconsistentKeys, RootCertStore,
+    SignatureScheme,
 };
 use tokio_rustls::{TlsConnector, rustls};
 use x509_cert::certificate::{CertificateInner, Raw};
@@ -79,6 +83,17 @@ pub fn host_names(certificate: &[u8]) -> Option<Vec<String>> {
         _ => None,
     };
     Some(names.into_iter().filter_map(host).collect())
+}
+
+/// Whether the first certificate is certainly not for `key`. Both are in PEM. False if one of them cannot be read.
+#[must_use]
+pub fn is_for_another_key(certificate: &[u8], key: &[u8]) -> bool {
+    let parsed =
+        CertificateDer::from_pem_slice(certificate).ok().zip(PrivateKeyDer::from_pem_slice(key).ok());
+    parsed.is_some_and(|(certificate, key)| {
+        let pair = CertifiedKey::from_der(vec![certificate], key, &provider());
+        matches!(pair, Err(Error::InconsistentKeys(InconsistentKeys::KeyMismatch)))
+    })
 }
 
 /// The cryptography that rustls uses.

@@ -104,3 +104,28 @@ async fn a_tls_secret_of_a_user_without_its_files_is_named() {
     let status = json!(api.reconcile(&zoo).await.expect("a reconcile").status).to_string();
     assert!(status.contains("Secret theirs is invalid (it has no key tls.crt)"), "{status}");
 }
+
+/// Fault: after a renewal with the wrong key, the status stayed ready although no member could have started.
+#[tokio::test]
+async fn a_key_that_does_not_fit_its_certificate_is_named_in_the_next_reconcile() {
+    let (api, mut memory) = (FakeApi::start(), ReconcileMemory::default());
+    let mut issued = Vec::new();
+    for name in ["a", "b"] {
+        api.reconcile(&api.ensemble(name, "")).await.expect("a reconcile");
+        issued.push(api.get(&SECRET.replace("zoo", name))["data"].clone());
+    }
+    let zoo = api.ensemble("zoo", "tls: { client: { secretName: theirs } }");
+
+    for (owner_of_key, is_named) in [(0, false), (0, false), (1, true), (0, false)] {
+        let mut files = issued[0].clone();
+        files["tls.key"] = issued[owner_of_key]["tls.key"].clone();
+        api.put(
+            "/api/v1/namespaces/n/secrets/theirs",
+            json!({ "metadata": { "name": "theirs" }, "data": files }),
+        );
+
+        let status =
+            json!(api.cluster.reconcile(&zoo, &mut memory).await.expect("a reconcile").status).to_string();
+        assert_eq!(status.contains("is not for the key in tls.key"), is_named, "{status}");
+    }
+}

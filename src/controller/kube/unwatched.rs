@@ -1,6 +1,6 @@
 //! Reads objects that the operator does not watch: Secrets, which it may only read by name, the PodMonitor, the
 //! Certificates and the NetworkPolicies of users. It reads them rarely, and always before it carries out a step.
-//! The Secret with the SASL users is read in each reconcile, and those of the operator's CA whenever they are due. Its certificate is issued
+//! The user's Secrets with SASL users and certificates are read in each reconcile, and those of the operator's CA whenever they are due. Its certificate is issued
 //! here too, so that the planner never finds it missing.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,7 +14,7 @@ use zk_plan::template::objects::{
     CERTIFICATE_KIND, POD_MONITOR, TOKEN_KEY, administrator_secret_name, token_secret_name,
 };
 use zk_plan::{
-    CERTIFICATE, Ensemble, Policies, client_secret, issuers, own_secret_name, secrets_of,
+    CERTIFICATE, Ensemble, KEY, Policies, client_secret, issuers, own_secret_name, secrets_of,
     session_secret_name, tls_files, users_secret,
 };
 
@@ -78,7 +78,6 @@ impl UnwatchedObjects {
             && (self.has_sought_rival || !Policies::may_yield(&planned))
             && self.has_session_secret == ensemble.spec.secret_session_passwords
             && self.missing_secrets.is_empty()
-            && self.tls_faults.is_empty()
             && self.secrets == secrets_of(&planned)
             && self.monitor.as_ref() == applied.version(POD_MONITOR, ensemble.name())
             && self.certificates.are_issued(ensemble, applied)
@@ -153,7 +152,12 @@ impl Cluster {
         ensemble: &ZkEnsemble,
         mut objects: UnwatchedObjects,
     ) -> UnwatchedObjects {
-        // Secret managers change the users at any time, and a fault must show before a pod restarts.
+        // Secret managers change users and certificates at any time, and a fault must show before a pod restarts.
+        let secrets =
+            Api::namespaced(self.client.clone(), ensemble.metadata.namespace.as_deref().unwrap_or_default());
+        if let Ok(faults) = tls_faults(&secrets, ensemble).await {
+            objects.tls_faults = faults;
+        }
         if let Ok(fault) = self.users_fault(ensemble).await {
             objects.users_fault = fault;
         }
@@ -184,8 +188,12 @@ async fn tls_faults(secrets: &Api<Secret>, ensemble: &ZkEnsemble) -> Result<BTre
         let files = secret.data.unwrap_or_default();
         let file = |key: &str| files.get(key).map(|file| file.0.as_slice());
 
-        let hosts = file(CERTIFICATE).and_then(zk_probe::host_names).unwrap_or_default();
-        if let Some(fault) = tls_files::fault(&planned, name, file, &hosts) {
+        let [certificate, key] = [CERTIFICATE, KEY].map(|name| file(name).unwrap_or_default());
+        let facts = tls_files::CertificateFacts {
+            hosts: zk_probe::host_names(certificate).unwrap_or_default(),
+            is_for_another_key: zk_probe::is_for_another_key(certificate, key),
+        };
+        if let Some(fault) = tls_files::fault(&planned, name, file, &facts) {
             faults.insert(name.to_owned(), fault);
         }
     }

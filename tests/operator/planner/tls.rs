@@ -329,7 +329,9 @@ fn a_tls_secret_that_cannot_work_is_named_and_no_member_restarts_with_it() {
     let planned = Ensemble::from(&fake.ensemble);
     let fault = |lacking: &str, content: &'static str, host: &str| {
         let file = |key: &str| (key != lacking).then_some(content.as_bytes());
-        zk_plan::tls_files::fault(&planned, "theirs", file, &[host.to_owned()]).unwrap_or_default()
+        let facts =
+            zk_plan::tls_files::CertificateFacts { hosts: vec![host.to_owned()], is_for_another_key: false };
+        zk_plan::tls_files::fault(&planned, "theirs", file, &facts).unwrap_or_default()
     };
 
     let pem = "-----BEGIN CERTIFICATE-----\n-----BEGIN EC PRIVATE KEY-----";
