@@ -16,6 +16,7 @@ mod reload;
 mod server_status;
 mod source;
 mod states;
+mod termination_message;
 #[cfg(test)]
 mod tests;
 mod version;
@@ -35,5 +36,6 @@ pub use server_status::{
 };
 pub use source::{Source, SourceServer, SourceSummary};
 pub use states::{DiskState, FaultKind, ResyncPhase, Role};
+pub use termination_message::TerminationMessage;
 pub use version::{OLDEST_SERVER, is_too_old};
 pub use zxid::Zxid;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use zk_jute::damage::{LogGap, RepairOffer};
+use zk_jute::damage::{LogGap, LogPosition, RepairOffer};
 use zk_jute::election::Notification;
 use zk_jute::quorum::QuorumPacket;
 use zk_jute::request::{Response, WatcherEvent};
@@ -357,6 +357,8 @@ pub enum HaltReason {
     Drained {
         zxid: Zxid,
         resigned: bool,
+        /// The member has acknowledged nothing beyond this position. None if its files do not prove that.
+        last_acked: Option<LogPosition>,
     },
     /// The disk is in an unknown state (failed fsync).
     DiskFailed(String),

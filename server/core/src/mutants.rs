@@ -233,6 +233,7 @@ pub const ALL: &[(&str, &str)] = &[
     ),
     ("parks_across_snap", "a connection outlives a snapshot, which brings no answers and no watch events"),
     ("answers_while_parked", "a member without a leader answers pings and reads"),
+    ("stop_names_only_commits", "a member that stops names less than it has acknowledged"),
     ("drain_drops_answers", "a member stops before it has answered the writes that it forwarded"),
     ("farewell_with_open_writes", "a proxy repeats a write that its member has already forwarded"),
     ("moves_without_events", "a session that moves misses the events between its two members"),

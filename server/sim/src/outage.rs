@@ -7,6 +7,7 @@
 
 use zk_core::admin_actions::AdminAction;
 use zk_core::config::Timing;
+use zk_core::effect::HaltReason;
 use zk_core::input::Input;
 use zk_core::peer_status::Role;
 use zk_jute::Zxid;
@@ -90,9 +91,10 @@ impl Outages<'_> {
         self.start_all()?;
 
         if self.prng.chance(300) {
-            self.new_disk_beside_absent_voters()?;
+            self.new_disk_beside_absent_voters()
+        } else {
+            self.voters_stop_during_a_move()
         }
-        Ok(())
     }
 
     /// As many voters stop as a quorum can spare. The links between two others may break during their election.
@@ -186,6 +188,25 @@ impl Outages<'_> {
             peer_status.zxid_appended,
             "voters have stopped beside a new volume",
         )
+    }
+
+    /// The operator stops a follower for a new volume, and other voters stop before it has seen the new pod. The bound is what
+    /// the follower has named at its stop.
+    fn voters_stop_during_a_move(&mut self) -> Result<(), Violation> {
+        let (leader, moved) = self.leader_and_follower();
+        self.let_some_lag(leader, moved);
+        self.world.input(moved, Input::Drain);
+        self.pause(5);
+        self.stop_all_but_a_quorum(Some(moved));
+        self.world.pass_until(TICKS_TO_SERVE * TICK, |world| !world.node(moved).is_up());
+        let Some(HaltReason::Drained { last_acked: Some(bound), .. }) = self.world.node(moved).halted else {
+            return Ok(());
+        };
+
+        self.world.wipe(moved);
+        self.world.boot(moved);
+        self.ask(moved, AdminAction::BoundVote(bound));
+        self.require_service_if_covered(moved, bound.1, "voters have stopped during a move")
     }
 
     /// An emptied member has no bound here. So it rightly waits, but only until intact voters run that intersect every quorum.

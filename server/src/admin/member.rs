@@ -23,7 +23,7 @@ fn self_check(check: status::SelfCheck) -> SelfCheck {
     SelfCheck { checked_ms_ago: u64::try_from(check.at.elapsed().as_millis()).ok(), faults: check.faults }
 }
 
-fn api_position((epoch, zxid): LogPosition) -> api::LogPosition {
+pub(crate) fn api_position((epoch, zxid): LogPosition) -> api::LogPosition {
     api::LogPosition { epoch: epoch.get().into(), zxid: Zxid(zxid.0) }
 }
 

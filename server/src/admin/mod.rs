@@ -39,5 +39,6 @@ pub mod words;
 use self::context::Admin;
 pub use self::java_text::FULL_VERSION;
 use self::java_text::{NOT_SERVING, java_double};
+pub(crate) use self::member::api_position;
 pub(crate) use self::operator::tenants;
 pub(crate) use operator::chroot_record::chroots_of;

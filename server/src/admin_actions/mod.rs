@@ -109,7 +109,7 @@ fn drain_report(reason: Option<&HaltReason>) -> DrainReport {
     };
     match reason {
         None => failed("a bug: the server ended without a reason"),
-        Some(HaltReason::Drained { zxid, resigned }) => {
+        Some(HaltReason::Drained { zxid, resigned, .. }) => {
             DrainReport { drained: true, zxid: zxid.to_string(), resigned: *resigned, error: None }
         }
         Some(

@@ -18,6 +18,7 @@ mod reload;
 mod stop;
 pub mod stopped;
 mod super_password;
+mod termination_message;
 #[cfg(test)]
 mod tests;
 mod threads;
@@ -164,6 +165,9 @@ async fn run(sources: Sources, parent: Option<Parent>) -> Result<Exit, StartErro
     }
     match end {
         ServingEnd::Halted(reason) => {
+            if let HaltReason::Drained { last_acked, .. } = reason {
+                termination_message::write(last_acked);
+            }
             wait_for_last_answers(&lifecycle, &connections).await;
             log::silence_other_threads();
             Ok(exit_of(&reason))
@@ -310,7 +314,7 @@ async fn wait_for_last_answers(lifecycle: &Lifecycle, connections: &Connections)
 /// The exit code for a halt. Logs the reason.
 fn exit_of(reason: &HaltReason) -> Exit {
     match reason {
-        HaltReason::Drained { zxid, resigned } => {
+        HaltReason::Drained { zxid, resigned, .. } => {
             info!(%zxid, resigned, "stopped cleanly");
             Exit::Clean
         }

@@ -614,11 +614,14 @@ impl Peer {
         }
 
         // A fenced member logs nothing, so its files show exactly what it has acknowledged.
-        let is_intact =
-            self.member.data_state.voting_rule() == VotingRule::Own && self.unverified_cause().is_none();
         let is_fenced = matches!(self.role, RoleState::Fenced);
         mutate!(mutant!("fenced_member_needs_a_leader") => is_fenced = false);
-        if is_fenced && is_intact { Some(self.position_in_files()) } else { None }
+        if is_fenced && self.votes_with_own_log() { Some(self.position_in_files()) } else { None }
+    }
+
+    /// False if the files may lack a write that this member has acknowledged.
+    pub(super) fn votes_with_own_log(&self) -> bool {
+        self.member.data_state.voting_rule() == VotingRule::Own && self.unverified_cause().is_none()
     }
 
     /// Whether the answers so far let this member quarantine its files.

@@ -17,6 +17,7 @@
 //! read or the marker fails, if an fsync fails, or if the files are damaged.
 
 use zk_jute::Zxid;
+use zk_jute::damage::LogPosition;
 
 use super::{CtxParts, Drain, Peer, RoleState};
 use crate::effect::{HaltReason, PersistOp};
@@ -117,6 +118,20 @@ impl Peer {
     /// Step 5: the clean marker is durable.
     pub(super) fn drained(&mut self, parts: &mut CtxParts<'_>, zxid: Zxid) {
         let resigned = self.drain.as_ref().is_some_and(|drain| drain.resigned);
-        self.halt(parts, HaltReason::Drained { zxid, resigned });
+        self.halt(parts, HaltReason::Drained { zxid, resigned, last_acked: self.last_acked_at_stop() });
+    }
+
+    /// The position with which this member would vote at its next start. If it gets a new disk instead, the operator gives it that
+    /// position as the bound of its vote.
+    fn last_acked_at_stop(&self) -> Option<LogPosition> {
+        // A bound cannot say that the member has also promised a later epoch to a prospective leader.
+        let epochs = self.member.epochs();
+        if !self.votes_with_own_log() || epochs.accepted != epochs.current {
+            return None;
+        }
+
+        let position = self.position_in_files();
+        mutate!(mutant!("stop_names_only_commits") => position = (position.0, self.member.journal.committed()));
+        Some(position)
     }
 }

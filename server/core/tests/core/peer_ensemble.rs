@@ -102,11 +102,12 @@ fn a_draining_leader_hands_over_and_halts_clean() {
     assert_eq!(world.create(1, session, 1, "/a"), 0);
     world.drain(3);
     world.run_ms(3_000);
-    let Some(HaltReason::Drained { zxid, resigned }) = world.halted(3) else {
+    let Some(HaltReason::Drained { zxid, resigned, last_acked }) = world.halted(3) else {
         panic!("{:?}", world.halted(3))
     };
     assert!(resigned);
     assert_eq!(zxid, Zxid::new(zk_jute::Epoch::new(1), 2));
+    assert_eq!(last_acked, Some((zxid.epoch(), zxid)));
     assert_eq!(world.peer_status(2).role, Role::Leading);
     assert!(world.tree_has(1, "/a") && world.tree_has(2, "/a"));
 }

@@ -53,5 +53,7 @@ fn a_stop_writes_the_held_appends() {
     let (mut world, _, _) = with_held_append();
     let held = Zxid(world.peer_status(1).zxid_applied.0 + 1);
     world.drain(1);
-    assert_eq!(world.halted(1), Some(HaltReason::Drained { zxid: held, resigned: false }));
+    assert!(
+        matches!(world.halted(1), Some(HaltReason::Drained { zxid, resigned: false, .. }) if zxid == held)
+    );
 }

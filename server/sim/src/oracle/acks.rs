@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 
 use zk_core::input::LinkId;
+use zk_jute::damage::LogPosition;
 use zk_jute::election::{Notification, PeerState};
 use zk_jute::quorum::{PacketType, QuorumPacket};
 use zk_jute::{Epoch, Zxid};
@@ -41,6 +42,16 @@ impl Acks {
             PacketType::NewLeader => synced.new_leader = true,
             _ => {}
         }
+    }
+
+    /// A member that stops says that it has acknowledged nothing beyond `named`. It may have acknowledged all that is durable.
+    pub fn stopped(node: i64, named: LogPosition, ledger: &Ledger) -> Result<(), Violation> {
+        let durable = (ledger.current, ledger.durable_last());
+        if named >= durable {
+            return Ok(());
+        }
+        let text = format!("{node} names {named:?} at its stop, and may have acknowledged {durable:?}");
+        Err(Violation::new("StopNamesEachAck", text))
     }
 
     /// A packet leaves `node`.

@@ -28,6 +28,7 @@ use std::collections::BTreeSet;
 use zk_core::config::Membership;
 use zk_core::input::LinkId;
 use zk_core::peer_status::PeerStatus;
+use zk_jute::damage::LogPosition;
 use zk_jute::election::Notification;
 use zk_jute::quorum::QuorumPacket;
 use zk_jute::{Epoch, SessionId, Zxid};
@@ -175,6 +176,13 @@ impl Oracles {
     pub fn received(&mut self, process: Process, link: LinkId, packet: &QuorumPacket) {
         self.acks.received(process.node, process.boot, link, packet);
         let result = self.streams.received(process.node, process.boot, link, packet);
+        self.check(result);
+    }
+
+    /// A member has stopped in order.
+    pub fn stopped(&mut self, node: i64, last_acked: Option<LogPosition>) {
+        let Some(named) = last_acked else { return };
+        let result = Acks::stopped(node, named, self.ledgers.entry(node).or_default());
         self.check(result);
     }
 

@@ -108,7 +108,13 @@ impl World {
 
     /// The core ended its process.
     pub(super) fn halted(&mut self, id: i64, reason: HaltReason) {
-        self.note(&format!("{id} halt {reason:?}"));
+        if let HaltReason::Drained { zxid, resigned, last_acked } = &reason {
+            self.note(&format!("{id} halt Drained {{ zxid: {zxid}, resigned: {resigned} }}"));
+            self.oracles.stopped(id, *last_acked);
+        } else {
+            self.note(&format!("{id} halt {reason:?}"));
+        }
+
         // A member that is stopped while it cannot use its data says so with its exit code.
         let is_excused = self.node(id).damage.struck
             && self.peer_status(id).is_some_and(|peer_status| peer_status.draining);
