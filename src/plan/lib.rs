@@ -83,7 +83,8 @@ pub use crate::observation::loss::{Loss, out_of_service_command};
 pub use crate::observation::memory_limit::{MemoryRemedy, TooSmall};
 pub use crate::observation::observed::{
     AdmissionRefusal, FreeVolume, MemberServices, Network, Node, NodeCapacity, Observed, ObservedMember,
-    OldEnsemble, OldPodEnding, OwnCaState, Process, SecretContents, UpgradeDelay, Volume, VolumeLimits,
+    OldEnsemble, OldPodEnding, OwnCaState, Process, SecretContents, SelectedNode, UpgradeDelay, Volume,
+    VolumeLimits,
 };
 pub use crate::observation::server_status::ServerStatus;
 pub use crate::observation::too_old::TooOld;
@@ -94,7 +95,9 @@ use crate::reconcilers::context::ReconcileContext;
 pub use crate::reconcilers::gate::GateClosed;
 use crate::reconcilers::priority::Decision;
 pub use crate::reconcilers::rollout_state::Rollout;
-use crate::reconcilers::{hibernation, nodes, priority, reload, resync, rollout, scaling, storage};
+use crate::reconcilers::{
+    hibernation, nodes, priority, reload, resync, rollout, scaling, selected_node, storage,
+};
 pub use crate::revision::Revision;
 use crate::status::{AdapterFindings, StatusDraft};
 pub use crate::template::access::{Access, AccessLimit, Policies};
@@ -316,6 +319,7 @@ fn all_steps(context: &ReconcileContext<'_>, decision: &Decision) -> Vec<Step> {
     }
 
     let mut steps = storage::maintenance(context);
+    steps.extend(selected_node::reschedule(context));
     steps.extend(decision.steps.iter().cloned());
     // These come last, so that a member that is slow to answer delays no other step.
     steps.extend(resync::permissions(context));

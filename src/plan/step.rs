@@ -60,6 +60,8 @@ pub enum Step {
     /// Drain and stop the instance `uid` of a healthy member, and delete its volumes.
     /// The member starts again on new volumes, on another node or in another storage class, and copies the leader's data.
     Move { member: MemberId, uid: String, reason: String },
+    /// Let the scheduler choose another node than `node` for the member's PVCs that have no volume yet. Its pod stays.
+    Reschedule { member: MemberId, node: String },
     /// Ask a member to remove the logs and snapshots that it does not need.
     Purge { member: MemberId, reason: String },
     /// Tell a member whether it may replace damaged data without a [`Self::Resync`].
@@ -120,6 +122,7 @@ impl Step {
             Self::Promote { .. } => "promote",
             Self::Replace { .. } => "replace",
             Self::Move { .. } => "move",
+            Self::Reschedule { .. } => "reschedule",
             Self::Purge { .. } => "purge",
             Self::AllowSelfRepair { .. } => "heal",
             Self::Zone { .. } => "zone",
@@ -146,6 +149,7 @@ impl Step {
             | Self::Promote { member, .. }
             | Self::Replace { member, .. }
             | Self::Move { member, .. }
+            | Self::Reschedule { member, .. }
             | Self::Purge { member, .. }
             | Self::AllowSelfRepair { member, .. }
             | Self::Zone { member, .. }
@@ -184,6 +188,9 @@ impl Step {
             Self::Promote { .. } => format!("promote {pod}: no old voter runs"),
             Self::Replace { reason, .. } => format!("give {pod} a new volume: {reason}"),
             Self::Move { reason, .. } => format!("move {pod} to a new volume: {reason}"),
+            Self::Reschedule { node, .. } => {
+                format!("find another node for {pod}: {node} failed before it had made the volume")
+            }
             Self::AllowSelfRepair { alone: true, .. } => format!("let {pod} heal alone if it gets no turn"),
             Self::AllowSelfRepair { alone: false, .. } => format!("let {pod} heal only on request"),
             Self::Zone { zone, .. } => format!("tell {pod} that it runs in zone {zone}"),

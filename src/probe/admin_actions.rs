@@ -48,6 +48,7 @@ pub fn action_for(step: &Step) -> Option<(MemberId, AdminAction)> {
         | Step::Remove { .. }
         | Step::Replace { .. }
         | Step::Move { .. }
+        | Step::Reschedule { .. }
         | Step::Expand { .. } => return None,
     })
 }

@@ -77,6 +77,7 @@ impl StepContext<'_> {
             // Both delete the pod and the volumes of a member. `Move` is for a healthy member, whose pod is evicted first.
             Step::Replace { member, uid, .. } => self.replace(observation, *member, uid).await?,
             Step::Move { member, uid, .. } => self.relocate(observation, *member, uid).await?,
+            Step::Reschedule { member, node } => self.reschedule(observation, *member, node).await?,
             Step::Expand { member, bytes, .. } => self.expand(observation, *member, *bytes).await?,
             _ => self.delegate(step, observation).await,
         };
@@ -344,6 +345,7 @@ fn event_reason(step: &Step) -> &'static str {
         Step::Promote { .. } => "MemberPromoted",
         Step::Replace { .. } => "MemberReplaced",
         Step::Move { .. } => "MemberMoving",
+        Step::Reschedule { .. } => "VolumeRescheduled",
         Step::Purge { .. } => "MemberPurged",
         Step::AllowSelfRepair { .. } => "MemberHealingSet",
         Step::Zone { .. } => "MemberZoneSet",

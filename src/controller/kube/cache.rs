@@ -43,6 +43,11 @@ pub struct Cache {
 /// Objects in one answer to a list. At the start, a page of each kind is in memory at the same time.
 pub const PAGE_SIZE: u32 = 100;
 
+/// Selects the objects with the operator's label.
+pub(super) fn own_objects() -> watcher::Config {
+    watcher::Config::default().page_size(PAGE_SIZE).labels(&format!("{MANAGED_BY}={MANAGER}"))
+}
+
 /// Number of kinds in [`Cache`].
 const KINDS: usize = 8;
 
@@ -133,10 +138,9 @@ impl Cache {
         watches.expect::<K>(namespace);
         let api: Api<K> = namespace
             .map_or_else(|| Api::all(client.clone()), |namespace| Api::namespaced(client.clone(), namespace));
-        let ours = watcher::Config::default().page_size(PAGE_SIZE).labels(&format!("{MANAGED_BY}={MANAGER}"));
         let cache = Arc::clone(self);
         let (mut listing, mut complete) = (ObjectStore::default(), false);
-        let names = watcher(api, ours).default_backoff().map(move |event| {
+        let names = watcher(api, own_objects()).default_backoff().map(move |event| {
             let event = match event {
                 Ok(event) => event.modify(|object| object.meta_mut().managed_fields = None),
                 Err(error) => {

@@ -13,6 +13,7 @@ use zk_plan::{Release, ServerImage};
 
 use super::cache::Cache;
 use super::name_locks::NameLocks;
+use super::stopped_pods::StoppedPods;
 use super::upgrade_slots::UpgradeSlots;
 use super::volume_list::VolumeCache;
 use crate::permissions::MissingPermissions;
@@ -35,6 +36,7 @@ pub struct Cluster {
     pub(super) installation: Arc<OnceCell<String>>,
     pub(super) deleted_namespaces: DeletedNamespaces,
     pub(super) volumes: Arc<VolumeCache>,
+    pub(super) stopped_pods: Arc<StoppedPods>,
     /// The image of the agents.
     pub(super) agent_image: String,
     /// The operator's part of the members' templates.
@@ -65,6 +67,7 @@ impl Cluster {
             installation: Arc::default(),
             deleted_namespaces: Arc::default(),
             volumes: Arc::default(),
+            stopped_pods: Arc::default(),
             agent_image: String::new(),
             release: Release::own().clone(),
             creates_pod_monitors: true,
@@ -82,6 +85,12 @@ impl Cluster {
     #[must_use]
     pub fn with_deleted_namespaces(self, deleted_namespaces: DeletedNamespaces) -> Self {
         Self { deleted_namespaces, ..self }
+    }
+
+    /// Lets new pods get what their members had acknowledged before.
+    #[must_use]
+    pub fn with_stopped_pods(self, stopped_pods: Arc<StoppedPods>) -> Self {
+        Self { stopped_pods, ..self }
     }
 
     /// With false, no ensemble gets a PodMonitor of its own. Beside that of the chart, it would scrape each member a second time.

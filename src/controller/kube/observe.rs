@@ -198,6 +198,7 @@ impl Cluster {
         for (id, pod) in &observation.pods {
             let Some(member) = observation.observed.members.get_mut(id) else { continue };
             member.node = nodes::node_of(pod, &self.nodes);
+            member.acked_before = self.stopped_pods.acked_before(pod);
 
             // The kubelet of a lost node no longer updates its pods. If a pod was not ready before, for example because of a
             // sidecar, its server may still look ready. `unready` is about the whole pod, and `server_ready` about the server's
@@ -212,6 +213,7 @@ impl Cluster {
         self.find_lost_nodes(observation, now).await;
         self.find_unstarted(observation, now).await;
         self.find_volume_limits(ensemble, observation).await;
+        self.find_selected_nodes(observation);
 
         // A hibernation waits while the agent runs, so that it can make its last copy. A pod that is *overdue* should be gone by
         // now, which shows a lost node also to an operator that may not watch nodes.

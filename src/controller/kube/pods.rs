@@ -1,6 +1,7 @@
 //! Derives the state of a member from its pod. These functions are pure.
 
 use k8s_openapi::api::core::v1::{ContainerState, ContainerStatus, Pod, PodCondition, PodStatus};
+use zk_member_api::{LogPosition, TerminationMessage};
 use zk_plan::template::objects::{CONTAINER, revision_of_pod};
 use zk_plan::{ObservedMember, Process, Revision, ServerStatus, Timestamp};
 
@@ -20,6 +21,7 @@ pub(super) fn observed(pod: &Pod, server_status: Option<ServerStatus>, now: Time
         process: process(pod),
         created_at: pod.metadata.creation_timestamp.as_ref().map_or(now, |time| time.0),
         restarts: endings(pod),
+        acked_before: None,
         oom_killed_at: oom_killed_at(pod),
         last_end: last_end(pod),
         unready: unready(pod),
@@ -43,6 +45,19 @@ pub fn drain_overran(pod: &Pod) -> bool {
     pod.metadata.deletion_timestamp.is_some() && killed
 }
 
+/// What the member had acknowledged, if its server has stopped in order and for good.
+pub(super) fn last_acked(pod: &Pod) -> Option<LogPosition> {
+    // Only the kubelet gives these reasons, once no container will run again. Without them, as after a deletion by force, the server
+    // may have started again since the last status.
+    let reason = find(pod, "ContainersReady")?.reason.as_deref();
+    if !matches!(reason, Some("PodCompleted" | "PodFailed")) {
+        return None;
+    }
+
+    let end = container(pod)?.state.as_ref()?.terminated.as_ref().filter(|end| end.exit_code == 0)?;
+    serde_json::from_str::<TerminationMessage>(end.message.as_deref()?).ok()?.last_acked
+}
+
 /// A member whose pod is gone and whose successor does not exist yet.
 pub(super) fn gone(uid: &str, now: Timestamp) -> ObservedMember {
     ObservedMember {
@@ -51,6 +66,7 @@ pub(super) fn gone(uid: &str, now: Timestamp) -> ObservedMember {
         process: Process::Terminating,
         created_at: now,
         restarts: 0,
+        acked_before: None,
         oom_killed_at: None,
         last_end: None,
         unready: Some("its pod is gone".to_owned()),

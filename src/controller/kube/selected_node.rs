@@ -1,46 +1,61 @@
-//! Lets the scheduler choose again for a new PVC whose node has failed before the volume was made.
-//!
-//! The scheduler records its choice on the PVC, and its pod then waits for that node for good. Without the record, the same pod goes
-//! elsewhere. So it keeps its vote bound, which a deletion of the pod would end.
+//! Reads and removes the scheduler's choice of a node for a PVC that has no volume yet.
 
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::ResourceExt as _;
 use kube::runtime::reflector::ObjectRef;
 use serde_json::json;
+use zk_plan::{MemberId, SelectedNode};
 
-use super::Error;
-use super::context::StepContext;
-use super::events::Event;
+use super::context::{StepContext, StepOutcome};
 use super::nodes::is_ready;
+use super::observation::ClusterObservation;
+use super::pvcs::pvcs_of;
+use super::{Cluster, Error};
 
-/// A provisioner removes this annotation too, if it cannot make the volume on that node.
+/// A provisioner removes this annotation too, if it cannot make the volume on that node. The scheduler then chooses again.
 const SELECTED_NODE: &str = "volume.kubernetes.io/selected-node";
 
+/// None if the PVC has a volume.
+fn selected_node(pvc: &PersistentVolumeClaim) -> Option<&str> {
+    let has_volume = pvc.spec.as_ref().is_some_and(|spec| spec.volume_name.is_some());
+    if has_volume { None } else { pvc.annotations().get(SELECTED_NODE).map(String::as_str) }
+}
+
+impl Cluster {
+    pub(super) fn find_selected_nodes(&self, observation: &mut ClusterObservation) {
+        for (id, pod) in &observation.pods {
+            let Some(name) = pvcs_of(&pod.name_any(), &observation.pvcs).find_map(selected_node) else {
+                continue;
+            };
+            let is_down = self.nodes.get(&ObjectRef::new(name)).is_some_and(|node| !is_ready(&node));
+            let node = SelectedNode { name: name.to_owned(), is_down };
+            observation.observed.volume_limits.selected_nodes.insert(*id, node);
+        }
+    }
+}
+
 impl StepContext<'_> {
-    /// Does nothing for a PVC that has a volume, or whose node is ready or unknown.
-    ///
     /// # Errors
     /// The API server refused.
-    pub(super) async fn leave_failed_node(&self, pvc: &PersistentVolumeClaim) -> Result<(), Error> {
-        let has_volume = pvc.spec.as_ref().is_some_and(|spec| spec.volume_name.is_some());
-        let Some(node) = pvc.annotations().get(SELECTED_NODE).filter(|_| !has_volume) else { return Ok(()) };
-        if self.cluster.nodes.get(&ObjectRef::new(node)).is_none_or(|node| is_ready(&node)) {
-            return Ok(());
-        }
-
-        // If the PVC got a volume in the meantime, its version has changed.
-        let metadata =
-            json!({ "resourceVersion": pvc.resource_version(), "annotations": { SELECTED_NODE: null } });
-        match self.patch(&pvc.name_any(), &json!({ "metadata": metadata })).await {
-            Err(Error::Volume { source: kube::Error::Api(status), .. }) if status.is_conflict() => {
-                return Ok(());
+    pub(super) async fn reschedule(
+        &self,
+        observation: &ClusterObservation,
+        member: MemberId,
+        node: &str,
+    ) -> Result<StepOutcome, Error> {
+        let Some(pod) = observation.pods.get(&member) else { return Ok(StepOutcome::Soon) };
+        let pvcs = pvcs_of(&pod.name_any(), &observation.pvcs);
+        for pvc in pvcs.filter(|pvc| selected_node(pvc) == Some(node)) {
+            // If the PVC got a volume in the meantime, its version has changed.
+            let metadata =
+                json!({ "resourceVersion": pvc.resource_version(), "annotations": { SELECTED_NODE: null } });
+            match self.patch(&pvc.name_any(), &json!({ "metadata": metadata })).await {
+                Err(Error::Volume { source: kube::Error::Api(status), .. }) if status.is_conflict() => {
+                    return Ok(StepOutcome::Soon);
+                }
+                other => other?,
             }
-            other => other?,
         }
-
-        let note = format!("PVC {} gets another node: {node} failed before it had a volume", pvc.name_any());
-        let event = Event { warning: false, reason: "VolumeRescheduled", note: &note, pod: None };
-        self.cluster.tell(self.ensemble, event).await;
-        Ok(())
+        Ok(StepOutcome::Done)
     }
 }

@@ -41,7 +41,6 @@ impl StepContext<'_> {
             if let Some(change) = adoption(pvc, owner) {
                 self.patch(name, &change).await?;
             }
-            self.leave_failed_node(pvc).await?;
             if self.is_ineffective(pvc, observation) {
                 self.withdraw(pvc, observation).await?;
             } else if template_of(name) == LOG_CLAIM && !self.refused_expansions.refuses(name) {

@@ -290,6 +290,7 @@ fn observed(supervisor: &Supervisor, answer: Option<Result<ServerStatus, ProbeEr
         process: supervisor.process(),
         created_at: supervisor.created_at(),
         restarts: supervisor.restarts(),
+        acked_before: None,
         oom_killed_at: None,
         last_end: None,
         // On one machine, no network can fail between this process and the member. So if there is no answer, the member

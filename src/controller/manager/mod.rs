@@ -42,7 +42,9 @@ use crate::admin;
 use crate::admin::{Access, AdminPortData, StandbyEnsembles};
 use crate::args::RunArgs;
 use crate::kube::lease::LeaderElector;
-use crate::kube::{Cache, Cluster, DeletedNamespaces, PAGE_SIZE, UpgradeSlots, api_message, watch_nodes};
+use crate::kube::{
+    Cache, Cluster, DeletedNamespaces, PAGE_SIZE, StoppedPods, UpgradeSlots, api_message, watch_nodes,
+};
 use crate::metrics::{Metrics, Name};
 
 /// Changes within this time lead to one reconcile. It is short, because each change starts the time anew, and the restart of a
@@ -52,6 +54,13 @@ const DEBOUNCE: Duration = Duration::from_millis(50);
 const REACH_PAUSE: Duration = Duration::from_secs(5);
 /// The longest time for one of those attempts, in each scope.
 const REQUEST_LIMIT: Duration = Duration::from_secs(15);
+
+/// What this process keeps of a scope, whether it holds the lease or not.
+struct Scope<'a> {
+    /// None for the whole cluster.
+    namespace: Option<&'a str>,
+    stopped_pods: Arc<StoppedPods>,
+}
 
 /// Manages the ensembles of a cluster until a signal asks the operator to stop.
 ///
@@ -79,11 +88,18 @@ pub async fn run(args: RunArgs) -> anyhow::Result<()> {
         _ = stop.wait_for(|stop| *stop) => return Ok(()),
     }
 
+    let mut watched = Vec::new();
+    for namespace in scopes(&args.namespaces) {
+        let stopped_pods = Arc::<StoppedPods>::default();
+        tokio::spawn(stopped_pods.clone().watch(api(&client, namespace)));
+        watched.push(Scope { namespace, stopped_pods });
+    }
+
     if args.leader_elect {
-        run_with_lease(&client, &args, &report, stop).await;
+        run_with_lease(&client, &args, &watched, &report, stop).await;
     } else {
         report.metrics.leads(true);
-        run_controllers(&client, &args, &report, stop).await;
+        run_controllers(&client, &args, &watched, &report, stop).await;
     }
     Ok(())
 }
@@ -92,6 +108,7 @@ pub async fn run(args: RunArgs) -> anyhow::Result<()> {
 async fn run_with_lease(
     client: &Client,
     args: &RunArgs,
+    scopes: &[Scope<'_>],
     report: &AdminPortData,
     mut stop: watch::Receiver<bool>,
 ) {
@@ -112,7 +129,7 @@ async fn run_with_lease(
         let still_holds_lease = tokio::select! {
             biased;
             () = elector.keep(renewal) => false,
-            () = run_controllers(client, args, report, stop.clone()) => true,
+            () = run_controllers(client, args, scopes, report, stop.clone()) => true,
         };
 
         report.metrics.leads(false);
@@ -128,6 +145,7 @@ async fn run_with_lease(
 async fn run_controllers(
     client: &Client,
     args: &RunArgs,
+    scopes: &[Scope<'_>],
     report: &AdminPortData,
     stop: watch::Receiver<bool>,
 ) {
@@ -153,11 +171,13 @@ async fn run_controllers(
     let stores = chroots::Stores::default();
     let deleted_namespaces = DeletedNamespaces::default();
     let mut controllers = Vec::new();
-    for scope in scopes(&args.namespaces) {
+    for Scope { namespace, stopped_pods } in scopes {
+        let scope = *namespace;
         let cache = Arc::new(Cache::default());
         let cluster = Cluster::new(client.clone(), nodes.clone(), cache.clone(), upgrade_slots.clone())
             .with_images(args.agent_image.clone(), args.server_image.clone())
             .with_deleted_namespaces(deleted_namespaces.clone())
+            .with_stopped_pods(stopped_pods.clone())
             .with_pod_monitors(!args.no_pod_monitors)
             .with_missing_permissions(report.metrics.watches.missing_permissions.clone());
         let shared = Arc::new(ControllerState {

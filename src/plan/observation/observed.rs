@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::jiff::Timestamp;
 use zk_crd::{Phase, ZkEnsemble};
-use zk_member_api::Source;
+use zk_member_api::{LogPosition, Source};
 
 use super::certificates::Certificate;
 use super::history::History;
@@ -106,6 +106,16 @@ pub struct VolumeLimits {
     pub missing_classes: BTreeSet<String>,
     /// The members of an ensemble that has not begun whose PVCs are unbound, and may bind to a volume that exists already.
     pub free_volumes: BTreeMap<MemberId, FreeVolume>,
+    /// The members with a PVC that has no volume yet, each with the node on which the scheduler has asked for one.
+    pub selected_nodes: BTreeMap<MemberId, SelectedNode>,
+}
+
+/// The node that the scheduler has chosen for an unbound PVC.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SelectedNode {
+    pub name: String,
+    /// Whether Kubernetes finds it not ready. False if the operator cannot read nodes.
+    pub is_down: bool,
 }
 
 /// A PersistentVolume that Kubernetes may give to an unbound PVC. It may have the data of an earlier ensemble.
@@ -319,6 +329,9 @@ pub struct ObservedMember {
     pub created_at: Timestamp,
     /// How often its process has ended without a request since then.
     pub restarts: u32,
+    /// What the member had acknowledged when the instance before this one stopped. None unless that instance has said so, and the
+    /// platform is sure that no other has run in between.
+    pub acked_before: Option<LogPosition>,
     /// When its process last ended, if the kernel killed it for lack of memory. It may run again.
     pub oom_killed_at: Option<Timestamp>,
     /// When and how its process last ended without a request, in words. It may run again.

@@ -27,6 +27,7 @@ pub(crate) mod resync;
 pub(crate) mod rollout;
 pub(crate) mod rollout_state;
 pub(crate) mod scaling;
+pub(crate) mod selected_node;
 mod sessions;
 pub(crate) mod storage;
 pub(crate) mod storage_class;

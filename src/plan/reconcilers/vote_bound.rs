@@ -1,13 +1,15 @@
 //! Keeps the vote of a member that gets a new volume, so that the ensemble survives one more failure meanwhile.
 //!
 //! A member without data has no vote, because it does not know what it has acknowledged. If A and B committed 1/6, transaction 6
-//! of epoch 1, while C lagged, an emptied A must not elect C. But the operator can know an upper limit. When the new pod of A
-//! exists, all earlier processes of A have ended. If a quorum of the other voters then follows a leader, A has acknowledged
-//! nothing beyond the end of that leader's log.
+//! of epoch 1, while C lagged, an emptied A must not elect C. But the operator can know an upper limit, an epoch and a zxid, which is
+//! the *bound*. It has two sources:
 //!
-//! That end, an epoch and a zxid, is the *bound*. The status records it, because the operator's own node may be the one that
-//! fails. If the ensemble then loses its leader, the operator gives the bound to A, which then votes for any candidate of the
-//! election whose log reaches the bound.
+//! - A member that stops in order says what it has acknowledged. That holds for its next pod, even if the leader has failed by then.
+//! - When the new pod of A exists, all earlier processes of A have ended. If a quorum of the other voters then follows a leader, A has
+//!   acknowledged nothing beyond the end of that leader's log.
+//!
+//! The status records the bound, because the operator's own node may be the one that fails. If the ensemble has no leader, the
+//! operator gives the bound to A, which then votes for any candidate of the election whose log reaches the bound.
 //!
 //! A bound holds for one process. A process that has no data and has begun no resync has never had any, so it has acknowledged
 //! nothing itself. An earlier process in the same pod may have.
@@ -36,7 +38,7 @@ pub(crate) fn decide(context: &ReconcileContext<'_>) -> ReconcileOutcome {
     if steps.is_empty() { ReconcileOutcome::Idle } else { ReconcileOutcome::Action(steps) }
 }
 
-/// The recorded bound of an empty voter, unless the member already has one that is as low (`promised` in its status).
+/// The bound of an empty voter, unless the member already has one that is as low (`promised` in its status).
 pub(crate) fn unsent(context: &ReconcileContext<'_>, member: &MemberView<'_>) -> Option<LogPosition> {
     let status = member.server_status()?;
     // A fenced member would not vote with a bound either.
@@ -44,27 +46,27 @@ pub(crate) fn unsent(context: &ReconcileContext<'_>, member: &MemberView<'_>) ->
         return None;
     }
 
-    let recorded = recorded(context, member)?;
-    let bound = LogPosition { epoch: recorded.epoch, zxid: recorded.zxid.parse().ok()? };
+    let bound = bound(context, member)?;
+    let bound = LogPosition { epoch: bound.epoch, zxid: bound.zxid.parse().ok()? };
     status.promised.is_none_or(|known| known > bound).then_some(bound)
 }
 
 /// The bounds for the next status.
 pub(crate) fn remember(context: &ReconcileContext<'_>) -> Vec<VoteBound> {
-    let mut bounds = Vec::new();
-    for member in &context.view.members {
-        // A member that the leader lists as synced (`counted`) has data, even if it does not answer the operator. One that
-        // `stops` needs no bound, because that would end with its process.
-        let has_data = context.view.counted(member.id)
-            || member.server_status().is_some_and(|status| !has_new_volume(status));
-        if !member.voter || has_data || member.stops() || may_run_twice(context, member) {
-            continue;
-        }
+    context.view.members.iter().filter_map(|member| bound(context, member)).collect()
+}
 
-        // The first bound stays, because it is the lowest, and so the most candidates meet it.
-        bounds.extend(recorded(context, member).cloned().or_else(|| leaders_log_end(context, member)));
+fn bound(context: &ReconcileContext<'_>, member: &MemberView<'_>) -> Option<VoteBound> {
+    // A member that the leader lists as synced (`counted`) has data, even if it does not answer the operator. One that `stops`
+    // needs no bound, because that would end with its process.
+    let has_data = context.view.counted(member.id)
+        || member.server_status().is_some_and(|status| !has_new_volume(status));
+    if !member.voter || has_data || member.stops() || may_run_twice(context, member) {
+        return None;
     }
-    bounds
+
+    // The first bound stays, because it is the lowest, and so the most candidates meet it.
+    recorded(context, member).cloned().or_else(|| new_bound(context, member))
 }
 
 /// True if the member has a recorded bound, which proves that all its earlier pods have ended. False proves nothing.
@@ -86,23 +88,29 @@ fn recorded<'a>(context: &ReconcileContext<'a>, member: &MemberView<'_>) -> Opti
         .find(|bound| bound.member == member.id.0 && bound.uid == pod.uid && bound.restarts == pod.restarts)
 }
 
-fn leaders_log_end(context: &ReconcileContext<'_>, member: &MemberView<'_>) -> Option<VoteBound> {
-    // A leader that only says so may have been replaced with the help of this member.
+fn new_bound(context: &ReconcileContext<'_>, member: &MemberView<'_>) -> Option<VoteBound> {
+    let pod = member.observed?;
+    let acked_before = pod.acked_before.filter(|_| pod.restarts == 0);
+    let lowest = acked_before.into_iter().chain(leaders_log_end(context)).min()?;
+    Some(VoteBound {
+        member: member.id.0,
+        uid: pod.uid.clone(),
+        restarts: pod.restarts,
+        epoch: lowest.epoch,
+        zxid: lowest.zxid.to_string(),
+    })
+}
+
+fn leaders_log_end(context: &ReconcileContext<'_>) -> Option<LogPosition> {
+    // A leader that only says so may have been replaced with the help of the emptied member.
     let is_confirmed = context.view.synced_voters().len() >= context.view.membership.quorum();
     if !is_confirmed {
         return None;
     }
 
+    // A follower can acknowledge a transaction before the leader's own disk has it.
     let leader = context.view.leader()?;
-    let pod = member.observed?;
-    Some(VoteBound {
-        member: member.id.0,
-        uid: pod.uid.clone(),
-        restarts: pod.restarts,
-        epoch: leader.current_epoch,
-        // A follower can acknowledge a transaction before the leader's own disk has it.
-        zxid: leader.zxid_appended.to_string(),
-    })
+    Some(LogPosition { epoch: leader.current_epoch, zxid: leader.zxid_appended })
 }
 
 /// Whether an earlier pod of the member is on a node that does not answer. That pod may still acknowledge transactions.

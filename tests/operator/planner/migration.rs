@@ -40,6 +40,7 @@ fn stopped(zxids: &[i64]) -> World {
             process: Process::Running,
             created_at,
             restarts: 0,
+            acked_before: None,
             oom_killed_at: None,
             last_end: None,
             unready: None,

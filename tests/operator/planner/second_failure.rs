@@ -1,7 +1,7 @@
 //! The oracle for needless waiting. The operator empties a member, and other voters fail before it has the leader's data. The
 //! survivors provably have each commit, so writes must return in time, without a user, a deleted volume or an alarm.
 
-use zk_crd::{RESYNC, ZkEnsemble};
+use zk_crd::{MOVE, RESYNC, ZkEnsemble};
 use zk_member_api::RetainedDataStatus;
 use zk_plan::{History, MemberId, Observed, ServerStatus, Timestamp};
 
@@ -19,16 +19,27 @@ const TICKS_TO_BEGIN: u32 = 40;
 /// Gives the operator a reason to empty a member.
 type Request = fn(&mut Fake);
 
-const REQUESTS: [Request; 3] = [changes_class, deletes_claims, asks_for_resync];
-
-fn changes_class(fake: &mut Fake) {
-    // Volumes may have grown by themselves. The operator rightly moves no member to a volume that is too small for its data.
+/// Volumes may have grown by themselves. The operator rightly moves no member to a volume that is too small for its data.
+fn asks_for_enough_space(fake: &mut Fake) {
     if fake.disks.stored > fake.size_in_spec() {
         let sizes = fake.members.keys().map(|id| fake.volumes[id].capacity);
         fake.spec().storage.size = sizes.min().expect("a member").to_string();
     }
+}
 
+fn changes_class(fake: &mut Fake) {
+    asks_for_enough_space(fake);
     fake.spec().storage.storage_class_name = Some("new".to_owned());
+}
+
+fn asks_for_move(fake: &mut Fake) {
+    asks_for_enough_space(fake);
+    fake.capacity = None;
+    fake.annotate(MOVE, &format!("{}@{}", follower(fake), fake.now));
+}
+
+fn follower(fake: &Fake) -> MemberId {
+    fake.wanted().voters.into_iter().find(|id| Some(*id) != fake.leader).expect("a follower")
 }
 
 /// Each member has the harmless old data that a change of leader can leave.
@@ -45,8 +56,7 @@ fn deletes_claims(fake: &mut Fake) {
 }
 
 fn asks_for_resync(fake: &mut Fake) {
-    let follower = fake.wanted().voters.into_iter().find(|id| Some(*id) != fake.leader).expect("a follower");
-    fake.annotate(RESYNC, &format!("{follower}@{}", fake.now));
+    fake.annotate(RESYNC, &format!("{}@{}", follower(fake), fake.now));
 }
 
 /// The member that takes no part because of the operator, once its old pod is gone.
@@ -75,12 +85,48 @@ fn await_emptied(fake: &mut Fake) -> MemberId {
     panic!("the operator does not begin what a healthy ensemble allows:\n{}", fake.picture());
 }
 
+/// Runs until the operator has asked a member to stop for a new volume.
+fn await_stop(fake: &mut Fake) -> MemberId {
+    for _ in 0..TICKS_TO_BEGIN {
+        fake.pass();
+        if let Some((id, _)) = fake.members.iter().find(|(_, it)| matches!(it.state, State::Terminating(_))) {
+            return *id;
+        }
+        fake.tick();
+    }
+    panic!("the operator does not begin what a healthy ensemble allows:\n{}", fake.picture());
+}
+
+/// When the other voters fail.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Moment {
+    /// The old pod of the member still exists.
+    WhileItStops,
+    /// The same, and the scheduler then chooses one of their nodes for its new PVC.
+    BeforeItGetsTheirNode,
+    /// The operator has seen the emptied member.
+    OnceItIsEmpty,
+}
+
+/// Each request with each moment that it has. A resync stops no pod.
+const STORIES: [(Request, Moment); 9] = [
+    (changes_class, Moment::WhileItStops),
+    (changes_class, Moment::BeforeItGetsTheirNode),
+    (changes_class, Moment::OnceItIsEmpty),
+    (deletes_claims, Moment::WhileItStops),
+    (deletes_claims, Moment::BeforeItGetsTheirNode),
+    (deletes_claims, Moment::OnceItIsEmpty),
+    (asks_for_move, Moment::WhileItStops),
+    (asks_for_move, Moment::BeforeItGetsTheirNode),
+    (asks_for_resync, Moment::OnceItIsEmpty),
+];
+
 /// `fake` must be healthy, and have volumes.
-fn play(fake: &mut Fake, request: Request, random: &mut Random) {
+fn play(fake: &mut Fake, (request, moment): (Request, Moment), random: &mut Random) {
     fake.pass();
     request(fake);
-    let id = await_emptied(fake);
-    for _ in 0..random.ticks(3) {
+    let id = if moment == Moment::OnceItIsEmpty { await_emptied(fake) } else { await_stop(fake) };
+    for _ in 0..random.ticks(if moment == Moment::OnceItIsEmpty { 3 } else { 2 }) {
         fake.pass();
         fake.tick();
     }
@@ -90,14 +136,19 @@ fn play(fake: &mut Fake, request: Request, random: &mut Random) {
     let mut others: Vec<MemberId> = members.voters.iter().copied().filter(|other| *other != id).collect();
     others.sort_by_cached_key(|_| random.below(100));
     let ticks = u32::try_from(SECONDS_TO_SERVE / TICK).expect("few ticks");
-    for other in others.into_iter().take(members.voters.len() - members.quorum()) {
-        fake.hang(other, 2 * ticks);
+    others.truncate(members.voters.len() - members.quorum());
+    for other in &others {
+        fake.silence_node(*other, 2 * ticks);
     }
+    let mut failed_host = others.first().filter(|_| moment == Moment::BeforeItGetsTheirNode);
     // The operator may have run on one of their nodes.
     fake.history = History::default();
 
     let volumes = fake.volumes.clone();
     for _ in 0..ticks {
+        if let Some(other) = failed_host.take_if(|_| emptied(fake) == Some(id)) {
+            fake.select_node_of(id, *other);
+        }
         let status = fake.pass().status;
         let command = fake.next_command().unwrap_or_default();
         assert!(!command.contains("recover") && !command.contains("trust"), "a needless command: {command}");
@@ -118,15 +169,15 @@ pub(crate) fn strikes(fake: &mut Fake, seed: u64) {
     if fake.wanted().voters.len() > 1 {
         let mut random = Random::new(seed.rotate_left(16));
         fake.ensemble.metadata.annotations = None;
-        play(fake, random.pick(&REQUESTS), &mut random);
+        play(fake, random.pick(&STORIES), &mut random);
     }
 }
 
 #[test]
 fn writes_return_after_a_failure_beside_an_emptied_member() {
-    for request in REQUESTS {
+    for story in STORIES {
         for seed in 0..4 {
-            play(&mut with_volumes(None), request, &mut Random::new(seed));
+            play(&mut with_volumes(None), story, &mut Random::new(seed));
         }
     }
 }
@@ -187,10 +238,22 @@ fn a_bound_holds_only_for_the_process_that_it_was_recorded_for() {
     assert_eq!(fake.leader, None);
 }
 
-fn records_no_bound(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) -> Plan {
+fn sends_no_bound(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) -> Plan {
     let mut planned = plan(ensemble, observed, now);
-    planned.status.vote_bounds.clear();
+    planned.steps.retain(|step| !matches!(step, zk_plan::Step::BoundVote { .. }));
     planned
+}
+
+fn reads_no_termination_message(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) -> Plan {
+    let mut observed = observed.clone();
+    observed.members.values_mut().for_each(|member| member.acked_before = None);
+    plan(ensemble, &observed, now)
+}
+
+fn waits_for_kubernetes(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) -> Plan {
+    let mut observed = observed.clone();
+    observed.volume_limits.selected_nodes.retain(|_, node| node.is_down);
+    plan(ensemble, &observed, now)
 }
 
 fn resyncs_only_with_a_leader(ensemble: &ZkEnsemble, observed: &Observed, now: Timestamp) -> Plan {
@@ -221,18 +284,17 @@ fn any_old_data_stops_a_rescue(ensemble: &ZkEnsemble, observed: &Observed, now: 
 
 #[test]
 fn the_oracles_catch_a_planner_that_waits_too_long_or_too_little() {
-    let mutants: [(Mutant, Request, &str); 4] = [
-        (records_no_bound, |fake| play(fake, changes_class, &mut Random::new(0)), "does not serve"),
-        (
-            resyncs_only_with_a_leader,
-            |fake| play(fake, asks_for_resync, &mut Random::new(0)),
-            "does not serve",
-        ),
-        (
-            any_old_data_stops_a_rescue,
-            |fake| play(fake, deletes_claims, &mut Random::new(0)),
-            "does not begin",
-        ),
+    use Moment::{BeforeItGetsTheirNode, OnceItIsEmpty, WhileItStops};
+    fn once(fake: &mut Fake, request: Request, moment: Moment) {
+        play(fake, (request, moment), &mut Random::new(0));
+    }
+
+    let mutants: [(Mutant, Request, &str); 6] = [
+        (sends_no_bound, |fake| once(fake, changes_class, OnceItIsEmpty), "does not serve"),
+        (reads_no_termination_message, |fake| once(fake, changes_class, WhileItStops), "a needless command"),
+        (waits_for_kubernetes, |fake| once(fake, changes_class, BeforeItGetsTheirNode), "does not serve"),
+        (resyncs_only_with_a_leader, |fake| once(fake, asks_for_resync, OnceItIsEmpty), "does not serve"),
+        (any_old_data_stops_a_rescue, |fake| once(fake, deletes_claims, OnceItIsEmpty), "does not begin"),
         (sees_no_restart, second_process_is_empty, "lacks a write which it has acknowledged"),
     ];
     for (mutant, story, check) in mutants {

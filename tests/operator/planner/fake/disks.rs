@@ -23,6 +23,8 @@ pub(crate) struct Disks {
     pub(crate) unbound: std::collections::BTreeSet<MemberId>,
     /// The existing volumes that such PVCs would get.
     pub(crate) free_volumes: BTreeMap<MemberId, zk_plan::FreeVolume>,
+    /// The members whose new PVCs wait for a volume on a failed node.
+    pub(super) selected_nodes: BTreeMap<MemberId, zk_plan::SelectedNode>,
     /// A storage class that does not exist.
     pub(crate) missing_class: Option<String>,
     /// Whether the operator may read classes, and so knows of the missing one.

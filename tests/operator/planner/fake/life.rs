@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use zk_member_api::{LogPosition, Zxid};
-use zk_plan::{MemberId, Reloaded, ResyncPhase, Revision, Timestamp, TransitionLevel, TransitionStage};
+use zk_plan::{
+    MemberId, Reloaded, ResyncPhase, Revision, SelectedNode, Timestamp, TransitionLevel, TransitionStage,
+};
 
 use super::{Absences, Fake, FakeMember, OVERDUE_TICKS, Quality, State, Store, TICK};
 
@@ -71,11 +73,42 @@ impl Fake {
             refuses: false,
             leaving: false,
             vote_bound: None,
+            acked_before: self.acked_at_stop.remove(&id),
+            is_on_silent_node: false,
             absences: Absences::default(),
             unusable_ticks: 0,
             lie: None,
         };
         self.members.insert(id, member);
+    }
+
+    /// Asks a member's pod to stop.
+    pub(super) fn stop(&mut self, id: MemberId) {
+        self.drain(id);
+        self.member(id.0).state = State::Terminating(2);
+    }
+
+    /// A server that runs on intact data leaves its position in the status of its pod.
+    fn drain(&mut self, id: MemberId) {
+        let Some(FakeMember { state, store, .. }) = self.members.get(&id) else { return };
+        let is_intact = store.has_data() && !store.unusable && !store.is_unverified;
+        if is_intact && matches!(state, State::Looking | State::Synced) && !self.local {
+            let zxid = Zxid(self.acknowledged.get(&id).copied().unwrap_or_default());
+            self.acked_at_stop.insert(id, LogPosition { epoch: zxid.epoch(), zxid });
+        }
+    }
+
+    /// The node of a member fails for `ticks`, and Kubernetes shows the member as ready meanwhile.
+    pub(crate) fn silence_node(&mut self, id: MemberId, ticks: u32) {
+        self.hang(id, ticks);
+        self.member(id.0).is_on_silent_node = true;
+    }
+
+    /// The scheduler has sent the new PVC of `id` to the node of `other`, which makes no volume.
+    pub(crate) fn select_node_of(&mut self, id: MemberId, other: MemberId) {
+        let node = SelectedNode { name: self.node_name(other), is_down: false };
+        self.disks.selected_nodes.insert(id, node);
+        self.member(id.0).state = State::Dead(u32::MAX);
     }
 
     /// Ends a member's process; the keeper starts it again after `ticks`.
@@ -105,6 +138,7 @@ impl Fake {
         if let Some(member) = self.members.get_mut(&id) {
             (member.node_lost, member.state) = (true, State::Terminating(OVERDUE_TICKS + self.toleration));
         }
+        self.acked_at_stop.remove(&id);
         self.down_by_us.remove(&id);
         self.check_leader();
     }
@@ -128,6 +162,7 @@ impl Fake {
 
     /// Removes a member as if a user had deleted its pod; its volume stays.
     pub(crate) fn delete(&mut self, id: MemberId) {
+        self.drain(id);
         self.remove_pod(id);
         self.down_by_us.remove(&id);
         self.check_leader();
@@ -261,7 +296,7 @@ impl Fake {
                 member.restarts += 1;
                 member.state = State::Dead(5);
             }
-            (State::Booting(0), _) => member.state = State::Looking,
+            (State::Booting(0), _) => (member.state, member.is_on_silent_node) = (State::Looking, false),
             (State::Booting(left), _) => member.state = State::Booting(left - 1),
             (State::Looking, Quality::Good | Quality::BadSidecar) => {
                 if let Some(data) =

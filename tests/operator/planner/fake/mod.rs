@@ -189,6 +189,10 @@ pub(crate) struct FakeMember {
     pub(crate) zone: Option<String>,
     /// What the operator has told this process that it may have acknowledged.
     pub(crate) vote_bound: Option<LogPosition>,
+    /// What the member's pod before this one has named at its stop.
+    acked_before: Option<LogPosition>,
+    /// Whether its node has failed, and Kubernetes has not noticed that yet.
+    is_on_silent_node: bool,
     absences: Absences,
     /// Ticks for which this process has waited for a resync.
     unusable_ticks: u32,
@@ -293,6 +297,8 @@ pub(crate) struct Fake {
     pub(crate) last_copy: u32,
     /// The last transaction that each member has acknowledged, on any volume.
     acknowledged: BTreeMap<MemberId, i64>,
+    /// What the members whose pods stop or are gone have named in their termination messages.
+    acked_at_stop: BTreeMap<MemberId, LogPosition>,
     /// When each pod was deleted that may still run.
     deleted_by_force: Vec<Timestamp>,
     election: u32,
@@ -380,6 +386,7 @@ impl Fake {
             finished: BTreeSet::new(),
             last_copy: 0,
             acknowledged: BTreeMap::new(),
+            acked_at_stop: BTreeMap::new(),
             deleted_by_force: Vec::new(),
             election: 0,
             uids: 0,

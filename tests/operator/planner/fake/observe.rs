@@ -82,6 +82,7 @@ impl Fake {
             tied: self.members.keys().copied().filter(|id| self.is_tied(*id)).collect(),
             missing_classes: class.filter(is_known_to_be_missing).cloned().collect(),
             free_volumes: self.disks.free_volumes.clone(),
+            selected_nodes: self.disks.selected_nodes.clone(),
         }
     }
 
@@ -104,7 +105,8 @@ impl Fake {
         let answers = matches!(member.state, State::Looking | State::Synced | State::Terminating(_))
             && !member.node_lost;
         let server_status = (answers && member.unreachable == 0).then(|| self.server_status(id, member));
-        let server_ready = if self.local { server_status.is_some() } else { answers };
+        let looks_ready = answers || member.is_on_silent_node;
+        let server_ready = if self.local { server_status.is_some() } else { looks_ready };
         let node = member.store.node.unwrap_or(id.0);
         ObservedMember {
             uid: member.uid.to_string(),
@@ -112,6 +114,7 @@ impl Fake {
             process,
             created_at: member.created_at,
             restarts: member.restarts,
+            acked_before: member.acked_before,
             oom_killed_at: member.oom_killed_at,
             last_end: (member.restarts > 0)
                 .then(|| format!("ended with exit code 1 at 2027-01-15T08:00:{:02}Z", member.restarts % 60)),

@@ -56,7 +56,7 @@ impl Fake {
             || gets_room && member.state == State::Looking && member.revision == target
         {
             // It is no member, or it takes no part already and keeps its template.
-            self.members.get_mut(&id).expect("it exists").state = State::Terminating(2);
+            self.stop(id);
             return;
         }
         if self.leader.is_some() {
@@ -69,7 +69,7 @@ impl Fake {
             assert!(!self.is_tied(id), "no member stops that could not start again");
             self.take_down(id);
         }
-        self.members.get_mut(&id).expect("it exists").state = State::Terminating(2);
+        self.stop(id);
         self.check_quorum(before, quorum);
         if self.leader.is_some() {
             self.check_settled(id);

@@ -38,6 +38,15 @@ impl Fake {
             Step::BoundVote { member, bound } => self.bound_vote(*member, *bound),
             Step::Replace { member, uid, .. } => self.replace(*member, uid),
             Step::Move { member, .. } => self.relocate(*member),
+            Step::Reschedule { member, node } => {
+                let selected = self.disks.selected_nodes.remove(member);
+                assert_eq!(
+                    selected.map(|node| node.name).as_ref(),
+                    Some(node),
+                    "its PVC waits for that node"
+                );
+                self.member(member.0).state = State::Booting(2);
+            }
             Step::Record { .. } | Step::Initialize { beside: None, .. } | Step::Promote { .. } => {
                 panic!("oracle: {step:?}: the ensemble has begun")
             }
@@ -125,8 +134,8 @@ impl Fake {
         self.check_source(id, leader);
         self.take_down(id);
         let store = Store { no_history: true, node: Some(90 + id.0), ..Store::default() };
-        let member = self.member(id.0);
-        (member.state, member.store) = (State::Terminating(2), store);
+        self.stop(id);
+        self.member(id.0).store = store;
         self.renew_volume(id);
         self.check_quorum(before, self.wanted().quorum());
     }
