@@ -220,7 +220,7 @@ pub struct LastRepair {
     pub time: Time,
 }
 
-/// Where the leader's log ended after all earlier processes of a voter had ended.
+/// A position in the log beyond which the earlier processes of a voter have acknowledged nothing.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct VoteBound {
@@ -232,9 +232,9 @@ pub struct VoteBound {
     /// How often the server had ended in that pod.
     #[schemars(with = "i64")]
     pub restarts: u32,
-    /// The leader's epoch.
+    /// The epoch of that position.
     pub epoch: i64,
-    /// The last transaction that the leader had proposed.
+    /// The last transaction that the voter may have acknowledged.
     pub zxid: String,
 }
 

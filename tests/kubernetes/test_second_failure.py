@@ -1,12 +1,13 @@
 """An ensemble that can safely serve does serve: beside an emptied member, with old data, and without one zone."""
 
-from contextlib import contextmanager
+import json
+from contextlib import ExitStack, contextmanager
 
 import pytest
 from zkharness.clients import client
 from zkharness.incidents import obey, timed, wait_healed
 from zkharness.kubernetes import nodes_lost
-from zkharness.operators import READS_VOLUMES, WATCHES_NODES
+from zkharness.operators import READS_VOLUMES, WATCHES_NODES, Operator
 from zkharness.resources import ZkEnsemble
 from zkharness.servers import wait_until
 from zkharness.volumes import Volume
@@ -58,6 +59,55 @@ def test_writes_return_if_a_node_fails_while_a_member_gets_a_new_volume(operator
     assert "MemberMayVote" in namespace.reasons("zoo") and "lostWrites" not in zoo.status()
 
 
+@contextmanager
+def pods_kept(namespace, *pods):
+    """The pods can stop, but get no successors."""
+
+    def set_finalizers(finalizers):
+        for pod in pods:
+            namespace.kubectl("patch", "pod", pod, "--type=merge", "-p", json.dumps({"metadata": {"finalizers": finalizers}}))
+
+    set_finalizers(["example.com/test"])
+    try:
+        yield
+    finally:
+        set_finalizers(None)
+
+
+NEW_VOLUME = {
+    "deleted_pvc": lambda zoo: zoo.namespace.kubectl("delete", "pvc", f"data-{zoo.follower()}", "--wait=false"),
+    "move": lambda zoo: zoo.namespace.zk("move", "zoo", zoo.follower()),
+    "storage_class": lambda zoo: zoo.apply(storage={"storageClassName": "fixed"}),
+}
+
+
+@READS_VOLUMES
+@pytest.mark.parametrize("cause", NEW_VOLUME)
+def test_writes_return_if_the_leaders_node_fails_while_a_member_stops_for_a_new_volume(operator, namespace, tmp_path, cause):
+    """Fault: the bound came only from a leader that outlived the member's old pod."""
+    standby = Operator(namespace, tmp_path / "standby.log", has_cluster_role=True).start()
+    with ExitStack() as cleanup:
+        cleanup.callback(standby.stop)
+        zoo = ZkEnsemble(namespace, config=CONFIG).apply().wait_rolled_out()
+        leader = zoo.leader()
+
+        with writing(zoo.member_addresses(), 1, outage=True, timeout=SESSION_S) as writers:
+            with ExitStack() as failure:
+                with pods_kept(namespace, *set(zoo.pods()) - {leader}):
+                    NEW_VOLUME[cause](zoo)
+                    wait_until(lambda: any("deletionTimestamp" in pod["metadata"] for pod in zoo.pods().values()), 90, "a member stops", pause_s=0.1)
+                    # The operator may have run on the node that fails.
+                    operator.kill()
+                    failure.enter_context(nodes_lost(node_of(zoo, leader)))
+                    failure.enter_context(timed("from the failure to the next writes", 30))
+                wait_no_writes(writers)
+                wait_writes(writers, 5)
+            wait_healed(zoo)
+
+        assert_nothing_lost(zoo.address(), [writer.history for writer in writers])
+        assert "MemberMayVote" in namespace.reasons("zoo") and "lostWrites" not in zoo.status()
+
+
 @WATCHES_NODES
 def test_writes_return_if_the_new_pod_is_assigned_to_the_node_that_has_failed(operator, namespace):
     """Fault: the PVC waited for that node, and its deletion ended the bound."""
@@ -71,12 +121,12 @@ def test_writes_return_if_the_new_pod_is_assigned_to_the_node_that_has_failed(op
             namespace.kubectl("delete", "pvc", f"data-{emptied}", "--wait=false")
             wait_until(lambda: zoo.status().get("voteBounds"), 90, "the operator has recorded a bound", pause_s=0.3)
             lost_node = node_of(zoo, leader)
-            with nodes_lost(lost_node):
+            with nodes_lost(lost_node), timed("from the failure to the next writes", 30):
                 # As the scheduler does while it takes the node for healthy.
                 namespace.kubectl("annotate", "pvc", f"data-{emptied}", f"volume.kubernetes.io/selected-node={lost_node}")
                 wait_no_writes(writers)
                 namespace.kubectl("uncordon", *nodes)
-                wait_writes(writers, 5, 120)
+                wait_writes(writers, 5)
         finally:
             namespace.kubectl("uncordon", *nodes)
         wait_healed(zoo)
@@ -95,7 +145,8 @@ def test_the_status_offers_trust_before_recover_if_the_survivor_may_lack_a_commi
 
     with nodes_lost(node_of(zoo, failing)):
         namespace.kubectl("delete", "pvc", f"data-{emptied}", "--wait=false")
-        namespace.delete_pods(emptied)
+        # Without its termination message, the operator cannot know what the member had acknowledged.
+        namespace.delete_pods(emptied, "--force")
         obey(zoo, f"exec {emptied} -c zookeeper -- zk-server trust")
         zoo.wait("Available", timeout_s=30)
     wait_healed(zoo)

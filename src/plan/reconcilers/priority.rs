@@ -9,8 +9,8 @@
 //! hibernation and the first start stop such members without them.
 //!
 //! Maintenance is outside this order. Whichever sub-reconciler acts, the operator grows volumes and purges old logs (`storage`),
-//! takes new PVCs off failed nodes (`selected_node`), tells members their zones (`nodes`), and tells them whether they may repair themselves (`resync::permissions`). These steps
-//! stop no member and wait for none, and sub-reconcilers may depend on them.
+//! takes new PVCs off failed nodes (`selected_node`), tells members their zones (`nodes`), and tells them whether they may repair
+//! themselves (`resync::permissions`). These steps stop no member and wait for none, and sub-reconcilers may depend on them.
 
 use super::context::ReconcileContext;
 use super::outcome::{ReconcileOutcome, SubReconciler};

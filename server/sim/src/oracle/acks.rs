@@ -3,6 +3,8 @@
 //! It covers ACK of a proposal, ACK of NEWLEADER (everything the synchronization brought, and currentEpoch), ACKEPOCH
 //! (acceptedEpoch), LEADERINFO (the leader's own acceptedEpoch; ZOOKEEPER-1291, 4781) and the zxid offered in an election
 //! (ZOOKEEPER-4541, 4882).
+//!
+//! StopNamesEachAck: the position that a member names at its stop covers all that it may have acknowledged.
 
 use std::collections::BTreeMap;
 
