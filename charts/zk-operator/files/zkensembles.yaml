@@ -5900,11 +5900,13 @@ spec:
                   The last transaction that each starting voter can have acknowledged. Internal to the operator: a voter that starts on a new
                   volume may vote for any member that has this transaction.
                 items:
-                  description: Where the leader's log ended after all earlier processes of a voter had ended.
+                  description: >-
+                    A position in the log beyond which the earlier processes of a voter have
+                    acknowledged nothing.
                   properties:
                     epoch:
                       default: 0
-                      description: The leader's epoch.
+                      description: The epoch of that position.
                       format: int64
                       type: integer
                     member:
@@ -5923,7 +5925,7 @@ spec:
                       type: string
                     zxid:
                       default: ""
-                      description: The last transaction that the leader had proposed.
+                      description: The last transaction that the voter may have acknowledged.
                       type: string
                   type: object
                 type: array

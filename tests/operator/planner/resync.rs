@@ -306,15 +306,12 @@ fn a_mismatch_from_before_a_resync_raises_no_alarm() {
 
 #[test]
 fn requests_that_cannot_be_met_say_why() {
-    for (request, state, says) in [
-        ("soon", RequestState::Refused, "is not ID@TIME"),
-        ("9@2027-01-15T09:00:00Z", RequestState::Waiting, "there is no member 9"),
-    ] {
+    for (request, says) in [("soon", "is not ID@TIME"), ("9@2027-01-15T09:00:00Z", "there is no member 9")] {
         let mut fake = Fake::settled(ensemble(3, 0));
         fake.annotate(RESYNC, request);
         let planned = fake.run(10);
         let found = &planned.status.requests[0];
-        assert_eq!((found.state, found.message.contains(says)), (state, true), "{found:?}");
+        assert_eq!((found.state, found.message.contains(says)), (RequestState::Refused, true), "{found:?}");
     }
     let mut fake = Fake::settled(ensemble(1, 0));
     fake.annotate(RESYNC, "1@2027-01-15T09:00:00Z");

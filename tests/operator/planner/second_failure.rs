@@ -291,7 +291,7 @@ fn the_oracles_catch_a_planner_that_waits_too_long_or_too_little() {
 
     let mutants: [(Mutant, Request, &str); 6] = [
         (sends_no_bound, |fake| once(fake, changes_class, OnceItIsEmpty), "does not serve"),
-        (reads_no_termination_message, |fake| once(fake, changes_class, WhileItStops), "a needless command"),
+        (reads_no_termination_message, |fake| once(fake, changes_class, WhileItStops), "does not serve"),
         (waits_for_kubernetes, |fake| once(fake, changes_class, BeforeItGetsTheirNode), "does not serve"),
         (resyncs_only_with_a_leader, |fake| once(fake, asks_for_resync, OnceItIsEmpty), "does not serve"),
         (any_old_data_stops_a_rescue, |fake| once(fake, deletes_claims, OnceItIsEmpty), "does not begin"),

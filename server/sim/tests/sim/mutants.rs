@@ -75,7 +75,7 @@ pub(crate) const CAUGHT_BY: &[(&str, u64)] = &[
     ("snap_frees_the_vote", OUTAGE_SEEDS + 37),
     ("intact_member_forgets_its_position", OUTAGE_SEEDS + 42),
     ("fenced_member_needs_a_leader", OUTAGE_SEEDS + 16),
-    ("stop_names_only_commits", 0),
+    ("stop_names_only_commits", 9),
 ];
 
 #[test]

@@ -105,7 +105,7 @@ impl Fake {
             (Reason::QuorumLost, no_quorum),
             (Reason::NoLeader, no_quorum),
             (Reason::NoFacts, no_quorum),
-            (Reason::MembersUnreachable, any(&|m| m.unreachable > 0)),
+            (Reason::MembersUnreachable, any(&|m| m.unreachable > 0 || m.is_on_silent_node)),
             (Reason::MemberDown, away),
             (Reason::NodeLost, any(&|m| m.node_lost || m.store.stranded || m.store.unmountable)),
             (Reason::ClaimDeleted, self.members.keys().any(|id| self.has_deleted_claim(*id))),
