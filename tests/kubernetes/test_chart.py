@@ -14,6 +14,8 @@ from zkharness.servers import wait_until
 
 # A field that the definition of the earlier release lacks.
 NEWER = ("rollout", "maxLagZxids")
+# A namespace that is being deleted takes no new objects. The check of owner references learns of a new kind only after up to 30 s.
+REFUSED_FOR_EACH_ROLE = ("is being terminated", "cannot find RESTMapping")
 
 
 def earlier(folder):
@@ -58,8 +60,7 @@ def test_it_is_installed_upgraded_and_removed_and_the_ensembles_stay(restricted,
     assert {name: pod["metadata"]["uid"] for name, pod in zoo.pods().items()} == before, "an upgrade of the operator restarts no member"
     zoo.annotate("restartedAt", "now")
     zoo.wait_restarted(3)
-    # The log shows each missing permission. A namespace that is being deleted refuses new objects for every role.
-    refused = [line for line in release.log().splitlines() if "forbidden" in line and "is being terminated" not in line]
+    refused = [line for line in release.log().splitlines() if "forbidden" in line and not any(cause in line for cause in REFUSED_FOR_EACH_ROLE)]
     assert not refused
     account = f"--as=system:serviceaccount:{restricted.name}:zk-operator"
     assert may("get", "secrets", account, restricted.name) and not may("list", "secrets", account, restricted.name)

@@ -130,7 +130,6 @@ def test_a_member_with_copied_files_waits_for_an_absent_voter_until_the_user_end
 
 
 @pytest.mark.timeout(600)
-@pytest.mark.timeout(600)
 @pytest.mark.parametrize("tls", [None, {"quorum": {"enabled": False}}], ids=["default", "no TLS"])
 def test_a_restore_of_all_objects_into_another_namespace_never_dials_the_original(operator, namespace, tmp_path, tls):
     """Fault: the restored ConfigMap named the pods of the original. The copy joined them, and the original lost writes."""

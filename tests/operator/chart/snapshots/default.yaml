@@ -70,6 +70,7 @@ rules:
     - get
     - list
     - watch
+    - patch
     - delete
   - apiGroups:
     - ""
@@ -87,17 +88,8 @@ rules:
   - apiGroups:
     - ""
     resources:
-    - serviceaccounts
-    verbs:
-    - get
-    - list
-    - watch
-    - create
-    - patch
-  - apiGroups:
-    - ""
-    resources:
     - configmaps
+    - serviceaccounts
     - services
     verbs:
     - get
@@ -114,6 +106,7 @@ rules:
     - get
     - create
     - patch
+    - delete
   - apiGroups:
     - ""
     resources:

@@ -144,6 +144,7 @@ rules:
     - get
     - list
     - watch
+    - patch
     - delete
   - apiGroups:
     - ""
@@ -161,17 +162,8 @@ rules:
   - apiGroups:
     - ""
     resources:
-    - serviceaccounts
-    verbs:
-    - get
-    - list
-    - watch
-    - create
-    - patch
-  - apiGroups:
-    - ""
-    resources:
     - configmaps
+    - serviceaccounts
     - services
     verbs:
     - get
@@ -188,6 +180,7 @@ rules:
     - get
     - create
     - patch
+    - delete
   - apiGroups:
     - ""
     resources:

@@ -57,6 +57,7 @@ rules:
     - get
     - list
     - watch
+    - patch
     - delete
   - apiGroups:
     - ""
@@ -74,17 +75,8 @@ rules:
   - apiGroups:
     - ""
     resources:
-    - serviceaccounts
-    verbs:
-    - get
-    - list
-    - watch
-    - create
-    - patch
-  - apiGroups:
-    - ""
-    resources:
     - configmaps
+    - serviceaccounts
     - services
     verbs:
     - get
@@ -101,6 +93,7 @@ rules:
     - get
     - create
     - patch
+    - delete
   - apiGroups:
     - ""
     resources:
@@ -250,6 +243,7 @@ rules:
     - get
     - list
     - watch
+    - patch
     - delete
   - apiGroups:
     - ""
@@ -267,17 +261,8 @@ rules:
   - apiGroups:
     - ""
     resources:
-    - serviceaccounts
-    verbs:
-    - get
-    - list
-    - watch
-    - create
-    - patch
-  - apiGroups:
-    - ""
-    resources:
     - configmaps
+    - serviceaccounts
     - services
     verbs:
     - get
@@ -294,6 +279,7 @@ rules:
     - get
     - create
     - patch
+    - delete
   - apiGroups:
     - ""
     resources:
