@@ -52,6 +52,7 @@ setup_applications() {
   setup_chdb
   setup_s3
   application_jars flink "$FLINK_VERSION"
+  application_jars hadoop "$HADOOP_VERSION"
   application_jars hbase "$HBASE_VERSION"
   application_jars bookkeeper "$BOOKKEEPER_VERSION"
   suite_jars solr "$SOLR_DIR"

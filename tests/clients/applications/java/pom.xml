@@ -30,6 +30,17 @@
       </dependencies>
     </profile>
     <profile>
+      <id>hadoop</id>
+      <dependencies>
+        <dependency>
+          <groupId>org.apache.hadoop</groupId><artifactId>hadoop-common</artifactId><version>${application.version}</version>
+          <exclusions><exclusion><groupId>org.slf4j</groupId><artifactId>slf4j-reload4j</artifactId></exclusion></exclusions>
+        </dependency>
+        <dependency><groupId>org.apache.hadoop</groupId><artifactId>hadoop-hdfs</artifactId><version>${application.version}</version></dependency>
+        <dependency><groupId>org.apache.hadoop</groupId><artifactId>hadoop-hdfs-client</artifactId><version>${application.version}</version></dependency>
+      </dependencies>
+    </profile>
+    <profile>
       <id>bookkeeper</id>
       <dependencies>
         <dependency>
