@@ -6,7 +6,7 @@
 use std::fs::{self, File, Permissions};
 use std::io::{self, Read as _};
 use std::os::unix::fs::PermissionsExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
@@ -56,21 +56,46 @@ pub(crate) fn load(config: &Config) -> io::Result<GeneratedSecret> {
     });
 
     // A standalone server has no member to ask. With a key from the start, even its first session gets a secret password. If this
-    // write fails, the core asks for it again.
-    let first = Keyring::with_key(new_key);
-    if config.ensemble.is_none() && is_wanted && !stored.has_key() && write(data_dir, &first).is_ok() {
-        stored = first;
+    // write fails, the core asks for it again. A member of an ensemble only finds out whether it could store a key.
+    let mut is_unwritable = false;
+    if is_wanted && !stored.has_key() {
+        let first = if config.ensemble.is_none() { Keyring::with_key(new_key) } else { stored.clone() };
+        match write(data_dir, &first) {
+            Ok(()) => stored = first,
+            Err(_) => is_unwritable = true,
+        }
     }
-    Ok(GeneratedSecret::new(stored, new_key, is_wanted))
+
+    let mut secret = GeneratedSecret::new(stored, new_key, is_wanted);
+    secret.is_unwritable = is_unwritable;
+    Ok(secret)
 }
 
-/// Starts the thread that stores each keyring that it is sent. It ends with the sender.
-pub(crate) fn start_writer(data_dir: &Path, shared: Arc<Shared>) -> io::Result<Sender<Keyring>> {
-    let ((sender, keyrings), data_dir) = (channel(), data_dir.to_owned());
-    thread::Builder::new()
-        .name("secret".to_owned())
-        .spawn(move || store_all(&data_dir, &keyrings, &shared))?;
-    Ok(sender)
+/// Stores keyrings on a thread that ends with this value.
+pub(crate) struct KeyringWriter {
+    data_dir: PathBuf,
+    keyrings: Sender<Keyring>,
+}
+
+impl KeyringWriter {
+    pub(crate) fn start(data_dir: &Path, shared: Arc<Shared>) -> io::Result<Self> {
+        let ((keyrings, received), folder) = (channel(), data_dir.to_owned());
+        thread::Builder::new()
+            .name("secret".to_owned())
+            .spawn(move || store_all(&folder, &received, &shared))?;
+        Ok(Self { data_dir: data_dir.to_owned(), keyrings })
+    }
+
+    pub(crate) fn store(&self, keyring: Keyring) {
+        drop(self.keyrings.send(keyring));
+    }
+
+    /// Blocks for one write. That happens once in the life of an ensemble, before it serves, so the thread has nothing to write yet.
+    pub(crate) fn store_first(&self, keyring: Keyring) {
+        // The thread reports a failure, and tries again.
+        drop(write(&self.data_dir, &keyring));
+        self.store(keyring);
+    }
 }
 
 fn store_all(data_dir: &Path, keyrings: &Receiver<Keyring>, shared: &Shared) {

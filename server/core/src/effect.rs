@@ -108,6 +108,8 @@ pub enum Effect {
     /// Store the keyring beside the ordered disk operations, and try again if that fails. Then set
     /// [`crate::session::secret::GeneratedSecret::stored`].
     StoreKeyring(Keyring),
+    /// The same, but make the first attempt before any later effect. This is the only copy of a key that is in use.
+    StoreFirstKeyring(Keyring),
     /// Answers [`crate::Input::Action`].
     ActionDone {
         id: ActionId,

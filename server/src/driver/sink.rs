@@ -6,7 +6,6 @@
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
-use std::sync::mpsc::Sender;
 use std::time::Instant;
 
 use foldhash::fast::FixedState;
@@ -18,7 +17,6 @@ use zk_core::config::TreeAge;
 use zk_core::effect::{ClientMessage, Effect, HaltReason, IoId, Observation, PersistOp, Sink, SyncMode};
 use zk_core::input::{ConnId, LinkId};
 use zk_core::peer_status::Role;
-use zk_core::session::secret::Keyring;
 use zk_core::watch::EventKind;
 use zk_jute::quorum::{PacketType, QuorumPacket};
 use zk_jute::request::WatcherEvent;
@@ -36,6 +34,7 @@ use crate::net::log_limit::LogLimit;
 use crate::ports::election_port::ElectionPort;
 use crate::ports::quorum_port::QuorumPort;
 use crate::record::Record;
+use crate::session_secret::KeyringWriter;
 use crate::synchronization::Synchronization;
 
 /// Bytes that may wait for the leader. The limits of this member's clients and observers keep the queue
@@ -52,7 +51,7 @@ pub struct DriverSink {
     storage: StorageHandle,
     worker: Worker,
     /// To the thread that stores the generated secret.
-    keyrings: Sender<Keyring>,
+    keyrings: KeyringWriter,
     election: Option<Arc<ElectionPort>>,
     quorum: Option<Arc<QuorumPort>>,
     members: Arc<Members>,
@@ -87,7 +86,7 @@ pub struct DriverSink {
 
 impl DriverSink {
     pub fn new(
-        (storage, worker, audit, keyrings): (StorageHandle, Worker, AuditQueue, Sender<Keyring>),
+        (storage, worker, audit, keyrings): (StorageHandle, Worker, AuditQueue, KeyringWriter),
         (election, quorum): (Option<Arc<ElectionPort>>, Option<Arc<QuorumPort>>),
         members: Arc<Members>,
         (metrics, record): (Arc<Metrics>, Arc<Record>),
@@ -463,8 +462,8 @@ impl Sink for DriverSink {
                 }
             }
             Effect::Members(members) => self.members.set(members),
-            // The thread ends only with this sender.
-            Effect::StoreKeyring(keyring) => drop(self.keyrings.send(keyring)),
+            Effect::StoreKeyring(keyring) => self.keyrings.store(keyring),
+            Effect::StoreFirstKeyring(keyring) => self.keyrings.store_first(keyring),
             Effect::ActionDone { id, result } => {
                 // The receiver is gone if the caller stopped waiting.
                 if let Some(reply) = self.admin_actions.remove(&id) {

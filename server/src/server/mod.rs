@@ -386,7 +386,7 @@ impl Server {
             ActionHandler::new((driver.clone(), dialer), disk, shared.clone(), &config, lifecycle.clone());
         let (ports, reports) = ((election.clone(), quorum.clone()), (metrics.clone(), record.clone()));
         *shared.session_secret.write() = secret;
-        let keyrings = session_secret::start_writer(&config.storage.data_dir, shared.clone())?;
+        let keyrings = session_secret::KeyringWriter::start(&config.storage.data_dir, shared.clone())?;
         let threads = (storage_handle, Worker::start(driver.clone())?, AuditQueue::start()?, keyrings);
         let sink = DriverSink::new(threads, ports, members.clone(), reports, config.peer.timing.heartbeat_ms);
         thread::Builder::new().name("storage".to_owned()).spawn(move || storage.run())?;

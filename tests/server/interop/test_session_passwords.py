@@ -204,7 +204,8 @@ def test_an_observer_behind_an_observer_master_counts_and_gets_the_secret(tmp_pa
     observer = members[2].wait_ready()
     early = Owner(members[0].wait_ready())
     early.resume(observer)
-    assert not (members[0].data / FILE).exists()
+    _phase, *keys, _checksum = (members[0].data / FILE).read_text().splitlines()[0].split()
+    assert not keys
 
     observer.stop()
     observer.impl = OURS

@@ -176,7 +176,10 @@ impl VoterReplies {
         let earlier = row.history.unwrap_or(ReportedHistory::unconfirmed(report, now));
 
         let messages = earlier.messages.plus_one();
-        let was_restored = earlier.was_restored || report.kind == HistoryKind::Restored;
+        // Only a leader gives an empty voter data. The report without data may be as old as the first election of the ensemble.
+        let has_synced =
+            !earlier.report.has_data() && report.has_data() && report.kind == HistoryKind::Intact;
+        let was_restored = (earlier.was_restored && !has_synced) || report.kind == HistoryKind::Restored;
         row.history =
             Some(ReportedHistory { report, received_at: now, messages, was_restored, has_leader: false });
         messages

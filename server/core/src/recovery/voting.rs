@@ -26,8 +26,8 @@
 //! gives no report, because it may be for the history that this member has lost.
 //!
 //! A voter was restored (`was_restored`) if any of its reports has had the kind `Restored`, which an empty
-//! voter sends too. That stays set if it later reports `Intact`. It is cleared with all reports when this
-//! member has served, or when the voter is removed.
+//! voter sends too. That stays set if it later reports `Intact`, unless it was empty and has a leader's data now. It is
+//! cleared with all reports when this member has served, or when the voter is removed.
 //!
 //! | [`HistoryKind`] | the voter |
 //! |---|---|

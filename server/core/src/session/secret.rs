@@ -222,6 +222,8 @@ pub struct GeneratedSecret {
     pub stored: Keyring,
     /// False if the settings of this member choose other passwords. It then keeps the whole ensemble from using the keyring.
     pub is_wanted: bool,
+    /// True if this member has no key, and could not write its file at its start.
+    pub is_unwritable: bool,
     /// The key that this member makes the secret if no member has one.
     pub(crate) new_key: Option<SecretKey>,
 }
@@ -229,7 +231,7 @@ pub struct GeneratedSecret {
 impl GeneratedSecret {
     /// The state at a start. `new_key` must be random.
     pub fn new(stored: Keyring, new_key: SecretKey, is_wanted: bool) -> Self {
-        Self { keyring: stored.clone(), stored, is_wanted, new_key: Some(new_key) }
+        Self { keyring: stored.clone(), stored, is_wanted, is_unwritable: false, new_key: Some(new_key) }
     }
 
     pub const fn keyring(&self) -> &Keyring {

@@ -84,6 +84,7 @@ impl World {
             Effect::Close { link, reason } => self.net.close(now, (id, boot), link, &reason),
             Effect::Members(_) => {}
             Effect::StoreKeyring(keyring) => self.store_keyring(id, keyring),
+            Effect::StoreFirstKeyring(keyring) => self.store_first_keyring(id, keyring),
             Effect::ActionDone { result, .. } => self.acted(id, result),
             Effect::Observe(observation) => self.observed(id, &observation),
             Effect::Halt(reason) => self.halted(id, reason),

@@ -34,11 +34,14 @@ impl World {
             file.content = Keyring::default();
         }
         file.pending = None;
-        file.delay = if prng.chance(50) { 3_600_000 * MS } else { prng.between(1, 100) * MS };
+        let is_disk_full = prng.chance(50);
+        file.delay = if is_disk_full { 3_600_000 * MS } else { prng.between(1, 100) * MS };
 
         let is_wanted = boot == 1 || !prng.chance(150);
         let new_key = SecretKey(prng.between(1, 1 << 60).into());
-        *shared.session_secret.write() = GeneratedSecret::new(file.content.clone(), new_key, is_wanted);
+        let mut secret = GeneratedSecret::new(file.content.clone(), new_key, is_wanted);
+        secret.is_unwritable = is_disk_full && !file.content.has_key();
+        *shared.session_secret.write() = secret;
     }
 
     pub(super) fn store_keyring(&mut self, id: i64, keyring: Keyring) {
@@ -46,6 +49,11 @@ impl World {
         self.secrets.newest_phase = self.secrets.newest_phase.max(keyring.phase());
         let file = self.secrets.files.entry(id).or_default();
         file.pending = Some((now + file.delay, keyring));
+    }
+
+    pub(super) fn store_first_keyring(&mut self, id: i64, keyring: Keyring) {
+        self.secrets.files.entry(id).or_default().content = keyring.clone();
+        self.store_keyring(id, keyring);
     }
 
     /// Completes the write of `id` if it is due.

@@ -77,6 +77,15 @@ fn the_core_passes_the_sweep() {
     }
 }
 
+/// Faults: a restart lost the key of a new ensemble's first sessions. An empty member took a voter for a restored one, because of a
+/// report from the ensemble's first election.
+#[test]
+fn rare_stories_pass() {
+    for from in [13_000_623, 13_011_143, OUTAGE_SEEDS + 13_000_022] {
+        assert_eq!(Sweep { from, ..Sweep::of(1) }.play().failed.len(), 0, "seed {from}");
+    }
+}
+
 #[test]
 fn the_same_seed_gives_the_same_trace_to_the_byte() {
     quiet_panics();

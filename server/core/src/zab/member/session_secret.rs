@@ -7,7 +7,8 @@
 //! outlasts a member that is down. It ends when a server takes part that has no keyring, or whose settings choose other passwords.
 //!
 //! Clients often wait for a new ensemble, and their sessions may last for years. So its first leader begins the use at once, if each
-//! member that has voted wants that. No member can have an earlier key, and the leader's reaches each learner before that serves.
+//! member that has voted wants that. No member can have an earlier key. The leader stores its own first, and it reaches each learner
+//! before that serves.
 
 use zk_jute::quorum::QuorumPacket;
 use zk_jute::{Epoch, ServerId, Zxid};
@@ -33,11 +34,15 @@ impl MemberState {
         self.leader_lacks_keyring = false;
     }
 
-    /// Whether this member has never had a leader or a key, and agrees to the use of a secret.
+    /// Whether this member has never had a leader or a key, can store one, and agrees to the use of a secret.
     pub(crate) fn wants_first_secret(&self) -> bool {
         let secret = self.shared.session_secret.read();
         let is_new = self.epochs.current == Epoch::ZERO && self.journal.appended() == Zxid::ZERO;
-        is_new && secret.is_wanted && secret.new_key.is_some() && !secret.keyring.has_key()
+        is_new
+            && secret.is_wanted
+            && !secret.is_unwritable
+            && secret.new_key.is_some()
+            && !secret.keyring.has_key()
     }
 
     /// Call it for each vote of a member that does not say [`Self::wants_first_secret`].
@@ -120,7 +125,9 @@ impl Ctx<'_> {
             && self.member.wants_first_secret()
             && !self.member.forgoes_first_secret
         {
-            self.change_keyring(|keyring| *keyring = Keyring::in_use_with(key));
+            let keyring = Keyring::in_use_with(key);
+            self.member.shared.session_secret.write().keyring = keyring.clone();
+            self.out.emit(Effect::StoreFirstKeyring(keyring));
         }
     }
 
@@ -148,7 +155,7 @@ impl Ctx<'_> {
         self.change_keyring(|keyring| keyring.advance(new_key, &taken));
     }
 
-    /// The only code that changes the keyring, so the adapter stores each change.
+    /// Has the adapter store each change.
     fn change_keyring(&mut self, change: impl FnOnce(&mut Keyring)) {
         let Some(mut keyring) = self.member.keyring() else { return };
         change(&mut keyring);

@@ -258,6 +258,7 @@ impl World {
                 Effect::Halt(reason) => self.node(id).halted = Some(reason),
                 Effect::Members(_)
                 | Effect::StoreKeyring(_)
+                | Effect::StoreFirstKeyring(_)
                 | Effect::Observe(_)
                 | Effect::ActionDone { .. }
                 | Effect::CloseAllClients => {}
