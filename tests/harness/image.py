@@ -16,13 +16,23 @@ from images import RECIPES  # noqa: E402
 from oci import Image  # noqa: E402
 from project import REGISTRY, TARGET, VERSION, Architecture, main_of  # noqa: E402
 
+# Images that only the test cluster needs, each with its entry point and its programs. `pause` holds the namespaces of a pod.
+OF_THE_CLUSTER = {
+    "pause": (["pause"], ["usr/bin/pause"]),
+    "velero": (["/velero"], ["velero", "velero-restore-helper"]),
+    "velero-plugin": (["/cp-plugin", "/velero-plugin-for-aws", "/target/velero-plugin-for-aws"], ["cp-plugin", "velero-plugin-for-aws"]),
+}
+
 
 def made(name: str, binaries: Path) -> Image:
-    if name != "pause":
+    if name in RECIPES:
         return RECIPES[name](binaries, sysroot.cached(Architecture.native()))
-    # It holds the namespaces of a pod in the test cluster.
-    image = Image(architecture=Architecture.native(), entrypoint=["pause"])
-    image.copy(binaries / "pause", "usr/bin/pause")
+
+    entrypoint, programs = OF_THE_CLUSTER[name]
+    image = Image(architecture=Architecture.native(), entrypoint=entrypoint, environment=["PATH=/usr/bin", "HOME=/tmp"])
+    image.folders["tmp"] = (0o1777, 0, 0)
+    for path in programs:
+        image.copy(binaries / Path(path).name, path)
     return image
 
 
@@ -34,7 +44,7 @@ def main() -> None:
     parser.add_argument("--tag", default=VERSION, help="of the images; the version of the project unless named")
     arguments = parser.parse_args()
     for name in arguments.names:
-        reference = "localhost/pause:1" if name == "pause" else f"{REGISTRY}/{name}:{arguments.tag}"
+        reference = f"{REGISTRY}/{name}:{arguments.tag}" if name in RECIPES else f"localhost/{name}:1"
         packed = made(name, arguments.binaries or Path(server_binary()).parent).packed(compress=False)
         print(f"{write(arguments.output / f'{name}.tar', packed.archive(reference))}: {reference}")
 

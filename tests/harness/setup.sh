@@ -324,6 +324,23 @@ fetch_argo_cd() {
 
 setup_argo_cd() { fill "$ZKE_CACHE/argo-cd-$ARGO_CD_VERSION" fetch_argo_cd || die "Argo CD could not be fetched: it needs micromamba"; }
 
+# build_in_module MODULE@VERSION DIR PACKAGE...: `go install` refuses a module that replaces one of its dependencies.
+# Not each module proxy has the release of Kubernetes' libraries that the module names, so it gets a later patch release.
+build_in_module() (
+  cd "$2" && go mod download "$1" && cp -r --no-preserve=mode "$(go env GOMODCACHE)/$1" source && cd source &&
+    go mod edit "-require=k8s.io/cli-runtime@v$VELERO_LIBRARIES_VERSION" &&
+    CGO_ENABLED=0 go build -mod=mod -buildvcs=false -trimpath -ldflags "-s -w" -o "$2/" "${@:3}" && rm -r "$2/source"
+)
+
+build_velero() {
+  say "building Velero $VELERO_VERSION (once; about 6 minutes)"
+  build_in_module "github.com/vmware-tanzu/velero@v$VELERO_VERSION" "$1" ./cmd/velero ./cmd/velero-restore-helper &&
+    build_in_module "github.com/vmware-tanzu/velero-plugin-for-aws@v$VELERO_AWS_VERSION" "$1" ./velero-plugin-for-aws ./hack/cp-plugin &&
+    python3 "$HARNESS_DIR/image.py" --binaries "$1" --output "$1" velero velero-plugin
+}
+
+setup_velero() { setup_go && fill "$ZKE_CACHE/velero-$VELERO_VERSION" build_velero || die "Velero could not be built"; }
+
 setup_cert_manager() { setup_go && "$REPO_DIR/tests/harness/cluster/cert-manager/build.sh" >/dev/null; }
 
 setup_kube_router() {
@@ -371,6 +388,7 @@ setup_full() {
   setup_oldest
   setup_cert_manager
   setup_argo_cd
+  setup_velero
   setup_kube_router
   setup_released
   setup_s3
@@ -392,7 +410,7 @@ profile) setup_profile ;;
 test) setup_test ;;
 full) setup_full ;;
 deny) setup_deny && setup_python ;;
-e2e) setup_build && setup_java && setup_s3 && setup_python && setup_chdb && setup_any_helm && setup_released && setup_cert_manager && setup_argo_cd && { [ -n "${E2E_KUBECONFIG:-}" ] || { setup_newest && setup_kube_router; }; } ;;
+e2e) setup_build && setup_java && setup_s3 && setup_python && setup_chdb && setup_any_helm && setup_released && setup_cert_manager && setup_argo_cd && setup_velero && { [ -n "${E2E_KUBECONFIG:-}" ] || { setup_newest && setup_kube_router; }; } ;;
 acceptance) setup_build && setup_java && setup_python && setup_acceptance ;;
 applications) setup_java && setup_python && setup_applications ;;
 cluster) setup_cluster ;;

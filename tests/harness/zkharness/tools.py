@@ -35,6 +35,11 @@ def argo_cd(program: str) -> str:
     return _find(program, "argo-cd-*/prefix/bin")
 
 
+def velero() -> Path:
+    """The archives of its images are in the same folder."""
+    return Path(_find("velero", "velero-*"))
+
+
 def azurite() -> str:
     return _find("azurite-blob", "azurite-*/node_modules/.bin")
 
