@@ -7,8 +7,8 @@ use maud::{DOCTYPE, Markup, PreEscaped, html};
 use zk_crd::{MemberStatus, ZkEnsemble, ZkEnsembleStatus};
 use zk_plan::Role;
 use zk_plan::Timestamp;
-use zk_plan::status::summary;
 use zk_plan::status::summary::Severity;
+use zk_plan::status::{overview, summary};
 
 const STYLE: &str = include_str!("page/style.css");
 const SCRIPT: &str = include_str!("page/live.js");
@@ -30,10 +30,8 @@ fn class(severity: Severity) -> &'static str {
 /// The page as HTML.
 #[must_use]
 pub fn render(ensembles: &[ZkEnsemble]) -> String {
-    let troubled = ensembles
-        .iter()
-        .filter(|ensemble| summary::of(ensemble, Timestamp::now()).0 == Severity::Bad)
-        .count();
+    let lines = overview::lines(ensembles, &[], Timestamp::now());
+    let troubled = lines.iter().filter(|line| line.severity == Severity::Bad).count();
     let title = if troubled == 0 { "ZkEnsemble".to_owned() } else { format!("({troubled}) ZkEnsemble") };
     let page = html! {
         (DOCTYPE)
@@ -51,7 +49,8 @@ pub fn render(ensembles: &[ZkEnsemble]) -> String {
                 header { h1 { "ZkEnsemble" } span #note { "as of the last reconcile" } }
                 main {
                     @if ensembles.is_empty() { section { "There is no ensemble yet." } }
-                    @for ensemble in ensembles { (section(ensemble)) }
+                    @if lines.len() > 1 { section .scroll { (overview(&lines)) } }
+                    @for line in &lines { (section(line.ensemble)) }
                 }
                 script { (PreEscaped(SCRIPT)) }
             }
@@ -60,11 +59,37 @@ pub fn render(ensembles: &[ZkEnsemble]) -> String {
     page.into_string()
 }
 
+/// The id of an ensemble's section. A namespace has no `/`, so no two are equal.
+fn anchor(ensemble: &ZkEnsemble) -> String {
+    format!("{}/{}", ensemble.metadata.namespace.as_deref().unwrap_or_default(), ensemble.name())
+}
+
+fn overview(lines: &[overview::Line<'_>]) -> Markup {
+    html! {
+        table {
+            thead {
+                tr { @for name in ["Ensemble", "Namespace", "State", "Synced voters", "Cause"] { th scope="col" { (name) } } }
+            }
+            tbody {
+                @for line in lines {
+                    tr {
+                        th scope="row" { a href={ "#" (anchor(line.ensemble)) } { (line.ensemble.name()) } }
+                        td { (shown(line.ensemble.metadata.namespace.as_ref())) }
+                        td { span .pill .(class(line.severity)) { (line.state) } }
+                        td { (shown(summary::synced(line.ensemble))) }
+                        td .cause { @if let Some(cause) = &line.cause { (cause) } }
+                    }
+                }
+            }
+        }
+    }
+}
+
 fn section(ensemble: &ZkEnsemble) -> Markup {
     let (severity, word) = summary::of(ensemble, Timestamp::now());
     let status = ensemble.status.clone().unwrap_or_default();
     html! {
-        section {
+        section id=(anchor(ensemble)) {
             h2 {
                 (ensemble.name())
                 @if let Some(namespace) = &ensemble.metadata.namespace { small { (namespace) } }
@@ -248,6 +273,18 @@ mod tests {
         let down = format!("{{ conditions: [{}] }}", condition("Available", "False", "no leader"));
         assert!(render(&[ensemble(&down)]).contains("<title>(1) ZkEnsemble</title>"));
         assert!(render(&[ensemble("{ rollout: { phase: Bootstrapping } }")]).contains("starting"));
+    }
+
+    #[test]
+    fn several_ensembles_begin_with_links_to_their_sections_and_the_troubled_ones_come_first() {
+        let mut starting = ensemble("{ rollout: { phase: Bootstrapping } }");
+        starting.metadata.name = Some("new".to_owned());
+        let down = ensemble(&format!("{{ conditions: [{}] }}", condition("Available", "False", "no leader")));
+
+        let page = render(&[starting, down.clone()]);
+        let parts = ["href=\"#prod/zoo\"", "href=\"#prod/new\"", "id=\"prod/zoo\"", "id=\"prod/new\""];
+        assert!(parts.map(|part| page.find(part).expect(part)).is_sorted(), "{page}");
+        assert!(!render(&[down]).contains("<a "));
     }
 
     /// Every user who may write a pod's status may choose some of this text.

@@ -98,6 +98,8 @@ pub(super) enum OutputFormat {
 #[derive(Debug, Subcommand)]
 pub(super) enum Command {
     /// Show ensembles and their members.
+    ///
+    /// With several ensembles, the output begins with one line for each, the troubled ones first.
     Status {
         /// The ensemble [default: all ensembles in the namespace].
         name: Option<String>,

@@ -12,7 +12,7 @@ use serde_json::json;
 use tokio::time::{Instant, timeout, timeout_at};
 use zk_crd::ZkEnsemble;
 use zk_plan::Timestamp;
-use zk_plan::status::text::text;
+use zk_plan::status::text::texts;
 use zk_plan::template::objects::{INSTANCE, MANAGED_BY, MANAGER};
 
 use super::cli::OutputFormat;
@@ -34,11 +34,6 @@ pub(super) async fn read_pods(cluster: &Cluster, name: Option<&str>, everywhere:
     listed.ok().and_then(Result::ok).map(|list| list.items).unwrap_or_default()
 }
 
-fn all<'a>(ensembles: impl Iterator<Item = &'a ZkEnsemble>, pods: &[Pod]) -> String {
-    let all: Vec<String> = ensembles.map(|ensemble| text(ensemble, pods, Timestamp::now())).collect();
-    if all.is_empty() { "no ensembles\n".to_owned() } else { all.join("\n") }
-}
-
 /// Shows `name` or all ensembles, once or after each change.
 ///
 /// # Errors
@@ -57,7 +52,10 @@ pub(super) async fn run(
     match (output, found.as_slice()) {
         // The watch begins with the same text.
         (None, _) if watch => {}
-        (None, found) => show(&all(found.iter(), &read_pods(cluster, name, everywhere).await), false)?,
+        (None, found) => {
+            let pods = read_pods(cluster, name, everywhere).await;
+            show(&texts(found, &pods, Timestamp::now()), false)?;
+        }
         (Some(OutputFormat::Json), [one]) if name.is_some() => show(&json(one)?, false)?,
         (Some(OutputFormat::Json), found) => {
             let list = json!({ "apiVersion": "v1", "kind": "List", "metadata": {}, "items": found });
@@ -113,7 +111,7 @@ async fn follow(
         }
         let now = match output {
             Some(OutputFormat::Json) => json(&known.ensembles.values().collect::<Vec<_>>())?,
-            None => all(known.ensembles.values(), &pods),
+            None => texts(known.ensembles.values(), &pods, Timestamp::now()),
         };
         if now != shown {
             show(&now, true)?;

@@ -5,7 +5,7 @@
 //!
 //! ```text
 //! checks, problems, member_problems --> diagnosis --+--> conditions --------+--> events
-//!                                                   +--> status.problems ---+--> summary --> text, the status page
+//!                                                   +--> status.problems ---+--> summary --> overview, text, the status page
 //! ```
 //!
 //! `kinds.rs` has one row for each reason of a problem: its condition, its urgency and its grace period. A problem that
@@ -30,6 +30,7 @@ mod migration_status;
 mod missed;
 mod next_command;
 mod open;
+pub mod overview;
 mod problems;
 mod remember;
 mod repairs;

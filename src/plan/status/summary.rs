@@ -19,7 +19,7 @@ const STALE_SECONDS: i64 = 300;
 const REFUSAL_SECONDS: i64 = 7200;
 
 /// How urgent a state is. Where it is shown as a colour, words say the same.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Severity {
     /// All is well.
     Good,

@@ -10,7 +10,7 @@ use zk_text::{Plain, table};
 
 use super::summary::Severity;
 use super::wording::{age, shortened};
-use super::{kinds, missed, summary};
+use super::{kinds, missed, overview, summary};
 use crate::revision::Revision;
 
 /// An operator that does not run, or gets no answers from the API server, cannot say so in the status.
@@ -22,6 +22,37 @@ const HEADER: [&str; 11] =
     ["MEMBER", "ID", "ROLE", "EPOCH", "ZXID", "LAG", "DISK", "REVISION", "RESTARTS", "NODE", "STATE"];
 /// The most characters of a state in the table. The lines above it have the cause.
 const STATE_MAX: usize = 60;
+const OVERVIEW_HEADER: [&str; 5] = ["NAMESPACE", "NAME", "STATE", "SYNCED", "CAUSE"];
+/// The most characters of a cause in the overview. The ensemble's own text has all of it.
+const CAUSE_MAX: usize = 80;
+
+/// The [`text`] of each ensemble, the troubled ones first. Several begin with the [`overview`].
+#[must_use]
+pub fn texts<'a>(
+    ensembles: impl IntoIterator<Item = &'a ZkEnsemble>,
+    pods: &[Pod],
+    now: Timestamp,
+) -> String {
+    let lines = overview::lines(ensembles, pods, now);
+    if lines.is_empty() {
+        return "no ensembles\n".to_owned();
+    }
+
+    let rows = std::iter::once(OVERVIEW_HEADER.map(str::to_owned)).chain(lines.iter().map(overview_row));
+    let overview = (lines.len() > 1).then(|| table::aligned(rows));
+    let details = lines.iter().map(|line| text(line.ensemble, pods, now));
+    overview.into_iter().chain(details).collect::<Vec<_>>().join("\n")
+}
+
+fn overview_row(line: &overview::Line<'_>) -> [String; 5] {
+    [
+        line.ensemble.metadata.namespace.clone().unwrap_or_default(),
+        line.ensemble.name().to_owned(),
+        line.state.to_owned(),
+        summary::synced(line.ensemble).unwrap_or_else(|| "-".to_owned()),
+        shortened(line.cause.as_deref().unwrap_or_default(), CAUSE_MAX, "..."),
+    ]
+}
 
 /// The full text about one ensemble. `pods` may lack its pods, and may have others.
 #[must_use]
@@ -143,6 +174,39 @@ mod tests {
 
     fn text(ensemble: &ZkEnsemble) -> String {
         super::text(ensemble, &[], "2026-01-01T00:02:00Z".parse().expect("a time"))
+    }
+
+    #[test]
+    fn several_ensembles_begin_with_one_line_each_and_the_troubled_ones_come_first() {
+        let ensemble = |name: &str, available: &str, problems: &str| -> ZkEnsemble {
+            let condition = |kind: &str| {
+                format!(
+                    "{{ type: {kind}, status: '{available}', reason: R, message: '', lastTransitionTime: 2026-01-01T00:00:00Z }}"
+                )
+            };
+            zk_crd::strict::sample(&format!(
+                "{{ apiVersion: zkensemble.dev/v1alpha1, kind: ZkEnsemble, metadata: {{ name: {name}, namespace: prod }}, spec: {{}},
+                   status: {{ synced: 3, rollout: {{ phase: Complete }}, conditions: [{}, {}], problems: [{problems}] }} }}",
+                condition("Available"),
+                condition("Ready"),
+            ))
+            .expect("an ensemble")
+        };
+        let all = [
+            ensemble("a", "True", ""),
+            ensemble("c", "False", r#"{ urgent: true, message: "No\nleader." }"#),
+            ensemble("b", "True", "{ urgent: true, message: The backup fails. }"),
+        ];
+        let now = "2026-01-01T00:02:00Z".parse().expect("a time");
+
+        let shown = texts(&all, &[], now);
+        let (overview, details) = shown.split_once("\n\n").expect("two parts");
+        let names: Vec<_> = overview.lines().filter_map(|line| line.split_whitespace().nth(1)).collect();
+        assert_eq!(names, ["NAME", "b", "c", "a"], "{shown}");
+        assert!(overview.contains("ready        3 of 3  The backup fails."), "{shown}");
+        assert!(details.starts_with("prod/b: ready") && details.contains("prod/a: ready"), "{shown}");
+
+        assert_eq!(texts(&all[..1], &[], now), text(&all[0]));
     }
 
     #[test]
