@@ -85,7 +85,7 @@ pub struct DriverSink {
 }
 
 impl DriverSink {
-    pub fn new(
+    pub(crate) fn new(
         (storage, worker, audit, keyrings): (StorageHandle, Worker, AuditQueue, KeyringWriter),
         (election, quorum): (Option<Arc<ElectionPort>>, Option<Arc<QuorumPort>>),
         members: Arc<Members>,
