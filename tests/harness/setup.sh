@@ -8,7 +8,7 @@
 #   setup.sh test      JDK, Maven and those jars, the venv, Helm, the test cluster            (make test)
 #   setup.sh full      the above and all that follows, except the tools of a release          (make test-full)
 #   setup.sh deny      Rust and cargo-deny, built once (about 3 minutes)                      (make deny)
-#   setup.sh e2e       Rust, JDK, the Python venv, Helm, versitygw, chdb-core, and the test cluster unless E2E_KUBECONFIG names one  (make e2e)
+#   setup.sh e2e       Rust, JDK, the Python venv, Helm, versitygw, chdb-core, Argo CD, Velero, and the test cluster unless E2E_KUBECONFIG names one  (make e2e)
 #   setup.sh acceptance  Rust, JDK, Maven, Go, Node, and the suites of tests/clients/acceptance  (make acceptance)
 #   setup.sh applications  JDK, Maven, the Python venv, and the applications of tests/clients/applications
 #   setup.sh cluster   a Kubernetes from conda-forge and Debian if micromamba is installed, else the next

@@ -42,6 +42,45 @@ def test_an_ensemble_that_is_deleted_without_its_objects_and_restored_adopts_the
     wait_until(lambda: not namespace.list("statefulset,service,pdb,pod"), 90, "the adopted objects go with the resource", pause_s=1)
 
 
+@contextlib.contextmanager
+def services_frozen(namespace):
+    """An admission policy refuses each change of a Service in the namespace."""
+    head = {"apiVersion": "admissionregistration.k8s.io/v1", "metadata": {"name": namespace.name}}
+    services = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["UPDATE"], "resources": ["services"]}
+    here = {"matchLabels": {"kubernetes.io/metadata.name": namespace.name}}
+    rules = {"matchConstraints": {"resourceRules": [services], "namespaceSelector": here}, "validations": [{"expression": "false", "message": "Services are frozen"}]}
+    policy = head | {"kind": "ValidatingAdmissionPolicy", "spec": rules}
+    binding = head | {"kind": "ValidatingAdmissionPolicyBinding", "spec": {"policyName": namespace.name, "validationActions": ["Deny"]}}
+
+    def is_enforced():
+        try:
+            namespace.kubectl("label", "service/zoo", "example.com/test=yes", "--dry-run=server")
+        except AssertionError as refusal:
+            return "Services are frozen" in str(refusal)
+        return False
+
+    namespace.apply(policy, binding)
+    try:
+        wait_until(is_enforced, 30, "the API server enforces the policy", pause_s=0.5)
+        yield
+    finally:
+        namespace.kubectl("delete", "validatingadmissionpolicy,validatingadmissionpolicybinding", namespace.name)
+
+
+def test_the_status_says_why_an_adoption_fails(operator, namespace):
+    """Fault: the resource had no status at all."""
+    zoo = ZkEnsemble(namespace, replicas=1).apply().wait_rolled_out()
+    pods, saved = namespace.uids("pods"), as_restored(zoo.get())
+    namespace.kubectl("delete", "zke/zoo", "--cascade=orphan")
+
+    with services_frozen(namespace):
+        namespace.apply(saved)
+        wait_shown(zoo, "cannot adopt the Service", "Services are frozen")
+
+    wait_healed(zoo.wait_rolled_out())
+    assert namespace.uids("pods") == pods and "cannot adopt" not in namespace.zk("status", "zoo")
+
+
 @pytest.mark.timeout(600)
 def test_a_restore_by_velero_takes_no_command_and_restarts_no_member(operator, namespace, story):
     """Fault: only the status knew that the members had reloaded a setting, so all of them restarted."""

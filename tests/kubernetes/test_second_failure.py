@@ -90,8 +90,10 @@ def test_writes_return_if_the_leaders_node_fails_while_a_member_stops_for_a_new_
         cleanup.callback(standby.stop)
         zoo = ZkEnsemble(namespace, config=CONFIG).apply().wait_rolled_out()
         leader = zoo.leader()
+        # A client of the silent leader would wait for its own read timeout, which is no delay of the ensemble.
+        followers = ",".join(address for address in zoo.member_addresses().split(",") if not address.startswith(f"{leader}."))
 
-        with writing(zoo.member_addresses(), 1, outage=True, timeout=SESSION_S) as writers:
+        with writing(followers, 1, outage=True, timeout=SESSION_S) as writers:
             with ExitStack() as failure:
                 with pods_kept(namespace, *set(zoo.pods()) - {leader}):
                     NEW_VOLUME[cause](zoo)
