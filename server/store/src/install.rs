@@ -311,6 +311,7 @@ impl<D: Disk> Store<D> {
 
     fn publish_ready(&mut self, snapshot: &PendingSnapshot) -> Result<(), StoreError> {
         self.sync_lineage()?;
+        self.record.outdate_snapshot(&self.disk, &self.layout, (&snapshot.tmp, snapshot.zxid))?;
         let path = self.layout.periodic_snapshot(snapshot.zxid, snapshot.compression);
         files::rename(&self.disk, &snapshot.tmp, &path)?;
         files::sync_dir(&self.disk, &self.layout.snap_dir)?;

@@ -34,6 +34,10 @@ const MEMBERS_MISSING: &str = "this server has been a member of an ensemble, and
      so that writes would be lost. Put the server.N lines of all members back. If the others are gone for good, leave only the line \
      of this server, and set standaloneEnabled=false. If these files are a copy that will never join them, run `zk-server trust`";
 
+/// The longest turn of the old or the new voters in an election. That is the usual `syncLimit`. A higher one is meant for slow disks,
+/// which do not delay a vote, and would only prolong a turn in which no candidate can win.
+const TURN_TICKS_MAX: u64 = 5;
+
 impl Peer {
     /// Ends the role. The next one begins when all disk operations are complete.
     pub(super) fn leave(&mut self, parts: &mut CtxParts<'_>, why: &str) {
@@ -406,12 +410,12 @@ impl Peer {
         // Only the proposed configuration has this voter, so it lets the old voters try first. But if the last role ended without
         // serving, the old members may not be able to lead.
         // After that, old and new voters take turns: this one offers itself in some rounds of the election,
-        // each of at most syncLimit, and not in others. Members that lack the proposal can elect only an old
+        // each of at most `TURN_TICKS_MAX`, and not in others. Members that lack the proposal can elect only an old
         // voter, but the last commits may be only on new ones, so both need their chance.
         let defers = self.failed_attempts.among(&self.member.members().committed) == 0;
         Candidacy::NewVoter(CandidacyTurns::new(
             defers,
-            self.member.ticks_ms(self.member.config.sync_limit),
+            self.member.ticks_ms(self.member.config.sync_limit.min(TURN_TICKS_MAX)),
             now,
         ))
     }

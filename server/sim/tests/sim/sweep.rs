@@ -77,12 +77,15 @@ fn the_core_passes_the_sweep() {
     }
 }
 
-/// Faults: a restart lost the key of a new ensemble's first sessions. An empty member took a voter for a restored one, because of a
-/// report from the ensemble's first election.
 #[test]
 fn rare_stories_pass() {
-    for from in [13_000_623, 13_011_143, OUTAGE_SEEDS + 13_000_022] {
-        assert_eq!(Sweep { from, ..Sweep::of(1) }.play().failed.len(), 0, "seed {from}");
+    for (from, fault) in [
+        (13_000_623, "a restart loses the key of a new ensemble's first sessions"),
+        (14_000_840, "the only member that can lead leaves the old voter a turn of syncLimit"),
+        (14_007_086, "a member whose tree lags behind its log takes its own snapshots for copies"),
+        (OUTAGE_SEEDS + 13_000_022, "a report from the first election makes a voter count as restored"),
+    ] {
+        assert_eq!(Sweep { from, ..Sweep::of(1) }.play().failed.len(), 0, "{fault}");
     }
 }
 

@@ -261,6 +261,21 @@ impl<D: Disk> HardStateWriter<D> {
             .map_err(|error| StoreError::io(&layout.log_dir.join(HARD_STATE), "write")(error))
     }
 
+    /// Call it before the snapshot in `file` gets its name. A start takes the files for a copy if all snapshots were created after
+    /// the hard state was written, and yet are before its commit. A member whose tree lags behind its log writes such snapshots.
+    pub(crate) fn outdate_snapshot(
+        &mut self,
+        disk: &D,
+        layout: &Layout,
+        (file, zxid): (&Path, Zxid),
+    ) -> Result<(), StoreError> {
+        let is_before_commit = self.hard_state.as_ref().is_some_and(|hard_state| zxid < hard_state.committed);
+        if is_before_commit && disk.created_since(&layout.log_dir.join(HARD_STATE), file) {
+            self.write_first_copy(layout)?;
+        }
+        Ok(())
+    }
+
     pub(crate) fn learn_committed(&mut self, zxid: Zxid) {
         if let Some(hard_state) = &mut self.hard_state {
             hard_state.committed = hard_state.committed.max(zxid);
