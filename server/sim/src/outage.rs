@@ -238,8 +238,10 @@ impl Outages<'_> {
         }
         self.require_service(TICKS_TO_SERVE, "all members run")?;
 
+        // A leader that the others have left still serves for a moment.
         let all_serve = |world: &World| {
-            world.up().into_iter().all(|id| world.peer_status(id).is_some_and(|it| it.serving))
+            world.leaders().len() == 1
+                && world.up().into_iter().all(|id| world.peer_status(id).is_some_and(|it| it.serving))
         };
         self.require(TICKS_TO_SERVE, "a member does not join", all_serve)?;
         self.pass(300 * MS);

@@ -188,8 +188,11 @@ impl Admin<'_> {
         }
 
         let all: Vec<i64> = self.world.options.machines().collect();
+        // An election after the leader's restart does not end that care.
+        let mut has_served = serves;
         for id in plan.starts.iter().map(|(id, _)| *id).filter(is_unmounted) {
-            if serves || has_leader(self.world) {
+            has_served |= has_leader(self.world);
+            if has_served {
                 self.follow_advice(&all)?;
             }
             let how = Stop::draw(&mut self.prng);
