@@ -25,6 +25,7 @@ use crate::template::secrets::{AUTHORITY, client_tls};
 pub const CONNECTION_KEY: &str = "ZOOKEEPER";
 /// The same with each member in place of the Service.
 const MEMBERS_KEY: &str = "ZOOKEEPER_MEMBERS";
+const CHROOT_KEY: &str = "ZOOKEEPER_CHROOT";
 
 /// The condition that says whether the resource took over a path that it did not create.
 const ADOPTED: &str = "Adopted";
@@ -261,7 +262,7 @@ pub fn connection(node: &ZkNode, ensemble: &ZkEnsemble) -> BTreeMap<String, Stri
     let plain_members = members.connection_string(ensemble, &layout, without_tls);
     let secure_members = members.connection_string(ensemble, &layout, with_tls);
 
-    let mut data = BTreeMap::from([("ZOOKEEPER_CHROOT".to_owned(), path.clone())]);
+    let mut data = BTreeMap::from([(CHROOT_KEY.to_owned(), path.clone())]);
     for (key, plain, secure) in [
         (CONNECTION_KEY, format!("{service}:{POD_CLIENT_PORT}"), format!("{service}:{POD_SECURE_PORT}")),
         (MEMBERS_KEY, plain_members, secure_members),
@@ -279,11 +280,20 @@ pub fn connection(node: &ZkNode, ensemble: &ZkEnsemble) -> BTreeMap<String, Stri
     data
 }
 
-/// Whether two ConfigMaps lead to the same chroot. One may be from before a scaling or another CA, or a stored one without the members.
+/// Whether `data` is a [`connection`] of an earlier resource like `node`: it names the same path and ensemble, and has no foreign key.
+///
+/// The namespace may differ. After a restore into another namespace, the ConfigMap still leads the applications to the original.
 #[must_use]
-pub fn is_same_connection(one: &BTreeMap<String, String>, other: &BTreeMap<String, String>) -> bool {
-    let lasts = |(key, _): &(&String, &String)| !key.starts_with(MEMBERS_KEY) && *key != AUTHORITY;
-    one.iter().filter(lasts).eq(other.iter().filter(lasts))
+pub fn is_earlier_connection(node: &ZkNode, data: &BTreeMap<String, String>) -> bool {
+    let is_our_key = |key: &String| {
+        let stem = key.trim_end_matches("_HOSTS").trim_end_matches("_TLS");
+        [CONNECTION_KEY, MEMBERS_KEY, CHROOT_KEY, AUTHORITY].contains(&stem)
+    };
+    let service = data.get(CONNECTION_KEY).and_then(|connection| connection.split('.').next());
+
+    service == Some(&node.spec.ensemble)
+        && data.get(CHROOT_KEY) == Some(&node.spec.path)
+        && data.keys().all(is_our_key)
 }
 
 /// The resource as the ensemble knows it. A resource that is deleted and applied again stays the same claimant.
@@ -512,9 +522,24 @@ mod tests {
             "ZOOKEEPER_MEMBERS_TLS": members(2281) + "/app",
         });
         assert_eq!(json!(data), expected);
-        let (mut earlier, present) = (with(json!({})), with(json!({ "replicas": 5 })));
-        earlier.retain(|key, _| !key.contains("MEMBERS"));
-        assert!(is_same_connection(&earlier, &present) && !is_same_connection(&data, &present));
+    }
+
+    /// Fault: in a namespace that Velero had restored under another name, the applications kept using the original ensemble.
+    #[test]
+    fn a_config_map_from_another_namespace_is_an_earlier_connection_and_a_users_own_is_not() {
+        let ensemble = json!({ "metadata": { "name": "zoo", "namespace": "original" }, "spec": {} });
+        let restored = connection(&node(), &serde_json::from_value(ensemble).expect("a resource"));
+        assert!(is_earlier_connection(&node(), &restored));
+
+        for (key, value) in [
+            ("ZOOKEEPER", "other.n.svc:2181/app"),
+            ("ZOOKEEPER_CHROOT", "/other"),
+            ("ZOOKEEPER_TIMEOUT", "5"),
+        ] {
+            let mut users_own = restored.clone();
+            users_own.insert(key.to_owned(), value.to_owned());
+            assert!(!is_earlier_connection(&node(), &users_own), "{key}");
+        }
     }
 
     #[test]

@@ -19,6 +19,7 @@ def wait_restored(namespace, histories):
     zoo = ZkEnsemble(namespace)
     wait_healed(zoo.wait_rolled_out())
     namespace.kubectl("wait", "--for=condition=Ready", "zknode/app", "--timeout=50s")
+    assert namespace.get("configmap", "app-zookeeper")["data"]["ZOOKEEPER"].startswith(f"zoo.{namespace.name}.")
     assert_nothing_lost(zoo.address(), histories)
     with client(zoo.address()) as zk:
         zk.create(f"/restored-in-{namespace.name}")

@@ -173,7 +173,7 @@ impl Cluster {
         // A restore by Velero drops the owner.
         let is_orphan = |map: &ConfigMap| {
             controller(&map.metadata).is_none()
-                && map.data.as_ref().is_some_and(|old| chroot::is_same_connection(old, &data))
+                && map.data.as_ref().is_some_and(|old| chroot::is_earlier_connection(node, old))
         };
         ensure!(
             present.as_ref().is_none_or(|map| is_ours(map) || is_orphan(map)),
