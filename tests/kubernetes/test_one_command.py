@@ -77,7 +77,7 @@ def test_the_status_says_why_an_adoption_fails(operator, namespace):
         namespace.apply(saved)
         wait_shown(zoo, "cannot adopt the Service", "Services are frozen")
 
-    wait_healed(zoo.wait_rolled_out())
+    zoo.wait_rolled_out()
     assert namespace.uids("pods") == pods and "cannot adopt" not in namespace.zk("status", "zoo")
 
 
@@ -204,7 +204,8 @@ def test_the_data_of_an_observer_outlasts_the_loss_of_all_voters(operator, names
     wait_healed(zoo)
     voters = [f"zoo-{index}" for index in range(3)]
     namespace.kubectl("delete", "pvc", "--wait=false", *(f"data-{pod}" for pod in voters))
-    namespace.kubectl("delete", "pod", *voters)
+    # Without their termination messages, nothing proves that the observer has each commit.
+    namespace.delete_pods(*voters, "--force")
 
     section = "Only an observer has the data"
     wait_shown(zoo, "the observer zoo-observer-0", section, timeout_s=180)

@@ -25,6 +25,12 @@ def node_of(zoo, pod):
     return zoo.pods()[pod]["spec"]["nodeName"]
 
 
+def wait_writes_at(zoo, pod):
+    """kazoo tries the address of a lost pod for its whole session timeout, so only a client of `pod` shows when the ensemble serves."""
+    with writing(f"{zoo.pods()[pod]['status']['podIP']}:2181", 1, f"at-{pod}", outage=True, timeout=SESSION_S):
+        pass
+
+
 @WATCHES_NODES
 @pytest.mark.parametrize("lost", ["leader", "follower"])
 def test_writes_return_if_a_node_fails_while_a_member_gets_a_new_volume(operator, namespace, lost):
@@ -90,19 +96,21 @@ def test_writes_return_if_the_leaders_node_fails_while_a_member_stops_for_a_new_
         cleanup.callback(standby.stop)
         zoo = ZkEnsemble(namespace, config=CONFIG).apply().wait_rolled_out()
         leader = zoo.leader()
-        # A client of the silent leader would wait for its own read timeout, which is no delay of the ensemble.
-        followers = ",".join(address for address in zoo.member_addresses().split(",") if not address.startswith(f"{leader}."))
 
-        with writing(followers, 1, outage=True, timeout=SESSION_S) as writers:
+        with writing(zoo.member_addresses(), 1, outage=True, timeout=SESSION_S) as writers:
             with ExitStack() as failure:
                 with pods_kept(namespace, *set(zoo.pods()) - {leader}):
                     NEW_VOLUME[cause](zoo)
                     wait_until(lambda: any("deletionTimestamp" in pod["metadata"] for pod in zoo.pods().values()), 90, "a member stops", pause_s=0.1)
+                    [survivor] = (name for name, pod in zoo.pods().items() if name != leader and "deletionTimestamp" not in pod["metadata"])
                     # The operator may have run on the node that fails.
                     operator.kill()
                     failure.enter_context(nodes_lost(node_of(zoo, leader)))
-                    failure.enter_context(timed("from the failure to the next writes", 30))
+                    outage = failure.enter_context(ExitStack())
+                    outage.enter_context(timed("from the failure to the next writes", 30))
                 wait_no_writes(writers)
+                wait_writes_at(zoo, survivor)
+                outage.close()
                 wait_writes(writers, 5)
             wait_healed(zoo)
 
@@ -123,11 +131,14 @@ def test_writes_return_if_the_new_pod_is_assigned_to_the_node_that_has_failed(op
             namespace.kubectl("delete", "pvc", f"data-{emptied}", "--wait=false")
             wait_until(lambda: zoo.status().get("voteBounds"), 90, "the operator has recorded a bound", pause_s=0.3)
             lost_node = node_of(zoo, leader)
-            with nodes_lost(lost_node), timed("from the failure to the next writes", 30):
-                # As the scheduler does while it takes the node for healthy.
-                namespace.kubectl("annotate", "pvc", f"data-{emptied}", f"volume.kubernetes.io/selected-node={lost_node}")
-                wait_no_writes(writers)
-                namespace.kubectl("uncordon", *nodes)
+            [survivor] = set(zoo.pods()) - {leader, emptied}
+            with nodes_lost(lost_node):
+                with timed("from the failure to the next writes", 30):
+                    # As the scheduler does while it takes the node for healthy.
+                    namespace.kubectl("annotate", "pvc", f"data-{emptied}", f"volume.kubernetes.io/selected-node={lost_node}")
+                    wait_no_writes(writers)
+                    namespace.kubectl("uncordon", *nodes)
+                    wait_writes_at(zoo, survivor)
                 wait_writes(writers, 5)
         finally:
             namespace.kubectl("uncordon", *nodes)
