@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 from kazoo.client import KazooClient
+from zkharness import names
 from zkharness.charts import CHART, Release
 from zkharness.clients import client
 from zkharness.incidents import obey, timed, wait_healed, wait_shown
@@ -132,7 +133,10 @@ def test_members_that_return_after_a_recovery_take_no_write(operator, namespace,
 
     Fault: they served clients that had kept their addresses, until their kubelets ended them."""
     zoo = ZkEnsemble(namespace).apply().wait_rolled_out()
-    survivor, pods = zoo.leader(), zoo.pods()
+    # Behind the cut there is no DNS. The followers find each other only if an election has connected them, which the first need not do.
+    wait_until(lambda: all(names.is_known(zoo.host(pod)) for pod in zoo.pods()), 60, "DNS knows the members", pause_s=0.3)
+    namespace.zk("lead", "zoo", zoo.follower(), "--wait")
+    survivor, pods = zoo.wait_rolled_out().leader(), zoo.pods()
     old = [pod for name, pod in pods.items() if name != survivor]
     with ExitStack() as stack:
         # A client on the far side of the cut would lose writes, as the command warns.
