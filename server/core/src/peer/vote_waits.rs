@@ -138,7 +138,7 @@ impl Peer {
         Attendance { absent: self.absent_voters(), highest: self.highest_known_zxid() }
     }
 
-    /// Where the longest history ends that this member or a running voter has. `None` if no voter is known to have had data.
+    /// Where the longest history ends that this member or a running voter has. `None` if no member is known to have had data.
     fn highest_known_zxid(&self) -> Option<Zxid> {
         let running = self.replies.histories().filter(|(voter, _)| !self.member.unreachable.contains(voter));
         let highest = running
@@ -147,7 +147,8 @@ impl Peer {
 
         let has_data = self.member.data_state.unverified().is_some()
             || self.member.data_state.required_position().is_some()
-            || self.replies.histories().any(|(_, history)| history.report.has_data() || history.has_leader);
+            || self.replies.histories().any(|(_, history)| history.report.has_data() || history.has_leader)
+            || matches!(self.observer_beyond_voters(), Some(AwaitedObserver::Newer(_)));
         (has_data || highest > Zxid::ZERO).then_some(highest)
     }
 }

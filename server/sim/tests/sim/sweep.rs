@@ -83,6 +83,14 @@ fn rare_stories_pass() {
         (13_000_623, "a restart loses the key of a new ensemble's first sessions"),
         (14_000_840, "the only member that can lead leaves the old voter a turn of syncLimit"),
         (14_007_086, "a member whose tree lags behind its log takes its own snapshots for copies"),
+        (
+            ADMIN_SEEDS + 15_000_733,
+            "a member advises `initialize`, which it refuses beside an observer with data",
+        ),
+        (
+            ADMIN_SEEDS + 15_003_949,
+            "`trust` applies the logs of a returning volume to a snapshot of another history",
+        ),
         (OUTAGE_SEEDS + 13_000_022, "a report from the first election makes a voter count as restored"),
     ] {
         assert_eq!(Sweep { from, ..Sweep::of(1) }.play().failed.len(), 0, "{fault}");

@@ -7,8 +7,10 @@
 use std::path::PathBuf;
 
 use zk_jute::damage::{Consent, TrustedHistory};
+use zk_jute::txn::TxnDigest;
 use zk_jute::{Epoch, Zxid};
 
+use super::earlier_digest::earlier_digest;
 use crate::disk::{Disk, DiskFile};
 use crate::error::{REPLACE, StoreError};
 use crate::files;
@@ -70,7 +72,7 @@ impl<D: Disk> Store<D> {
         let evidence = self.read_evidence()?;
         let highest = self.last_intact()?;
         let old_state = self.record.hard_state().cloned().unwrap_or_default();
-        let mut intact = self.find_intact(&old_state.epoch_ends, highest)?;
+        let mut intact = self.find_intact(&old_state.epoch_ends, highest, evidence.has_old_logs)?;
         // Old logs may have the only copy of a write, even if the history does not need them.
         intact.has_rest |= evidence.has_old_logs;
         let last = intact.last;
@@ -148,20 +150,27 @@ impl<D: Disk> Store<D> {
 
     /// Finds the newest snapshot that loads and is not rejected, and follows the logs up to the first damage or gap. `highest` is
     /// the highest zxid in any file. `epoch_ends` are the last zxids of recent epochs, from the hard state: only they show that
-    /// the end of an epoch is missing.
-    fn find_intact(&self, epoch_ends: &[Zxid], highest: Zxid) -> Result<IntactHistory, StoreError> {
+    /// the end of an epoch is missing. With `has_old_logs`, the logs are from before the last resync or `trust`.
+    fn find_intact(
+        &self,
+        epoch_ends: &[Zxid],
+        highest: Zxid,
+        has_old_logs: bool,
+    ) -> Result<IntactHistory, StoreError> {
         let Self { disk, layout, cfg, .. } = self;
         let mut intact =
             IntactHistory { snapshot: None, origin: None, last: Zxid::ZERO, end: None, has_rest: false };
 
+        let mut digest = None;
         for named in files::list_snapshots(disk, layout)? {
-            let is_usable = match load_within(disk, &named.path, cfg.max_record, &mut NullSink) {
+            let usable = match load_within(disk, &named.path, cfg.max_record, &mut NullSink) {
                 // The checksums fit, but an earlier start may have found the tree wrong.
-                Ok(_) => !self.snapshots.is_rejected(&named.path),
-                Err(error) if self.is_damage(&error) => false,
+                Ok(tail) => (!self.snapshots.is_rejected(&named.path)).then_some(tail),
+                Err(error) if self.is_damage(&error) => None,
                 Err(error) => return Err(error),
             };
-            if is_usable {
+            if let Some(tail) = usable {
+                digest = tail.digest.map(|(_, version, tree_digest)| TxnDigest { version, tree_digest });
                 intact.snapshot = Some(named.zxid);
                 intact.last = named.zxid;
                 break;
@@ -170,6 +179,15 @@ impl<D: Disk> Store<D> {
         }
 
         let all_logs = files::list_logs(disk, layout)?;
+        // A standalone server uses the zxids that it has given up again. So old logs can seem to continue a snapshot of the later
+        // history, and only the digests tell.
+        if has_old_logs && all_logs.iter().any(|log| log.zxid <= intact.last) {
+            let logged = earlier_digest(disk, cfg, &all_logs, intact.last, epoch_ends);
+            if logged.is_none_or(|logged| Some(logged.digest) != digest) {
+                return Ok(IntactHistory { has_rest: true, ..intact });
+            }
+        }
+
         let logs = chain::needed_after(&all_logs, intact.last);
         let after = intact.snapshot;
         let walked = chain::walk(disk, logs, cfg.max_record, after, &mut |file, offset, visited| {
