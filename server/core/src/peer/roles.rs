@@ -158,6 +158,8 @@ impl Peer {
         if served {
             // The reports and the progress towards voting again were for the election before that role.
             self.replies.forget_reports();
+            // So was a late vote of the leader. Its report may say that it is empty.
+            self.kept_votes.retain(|_, vote| vote.election_epoch > self.round.to_wire());
             self.vote_recovery = VoteRecovery::default();
         }
         self.failed_attempts.record(&self.member.members().committed, served);
