@@ -52,7 +52,6 @@ pub(crate) const CAUGHT_BY: &[(&str, u64)] = &[
     ("end_of_role_releases_backlog", 31_033_129),
     ("slow_quorum_is_dropped", 274),
     ("empty_members_outvote", ADMIN_SEEDS + 187),
-    ("unusable_data_is_silent", ADMIN_SEEDS + 31_177),
     ("absent_voter_ignored", ADMIN_SEEDS + 29),
     ("empty_members_vote_at_once", ADMIN_SEEDS + 31),
     ("copy_counts_as_intact", ADMIN_SEEDS + 240),

@@ -25,6 +25,7 @@ const PAIRS: &[(&str, &str, &str)] = &[
     ("epoch_memory_first", "zk4781_full_disk_at_accepted_epoch", "LEADERINFO"),
     ("epoch_memory_first", "zk1291_leader_crash_at_accepted_epoch", "LEADERINFO"),
     ("epoch_memory_first", "zk2307_power_cuts_while_epochs_are_written", "LEADERINFO"),
+    ("unusable_data_is_silent", "empty_members_know_of_a_fenced_voter", "await 2"),
     ("leaving_voter_never_covers", "voter_that_leaves_repairs_the_others", "settle"),
     ("commit_unlogged", "zk4882_failed_append_and_commit", "AppliedIsLogged"),
     ("commit_unlogged", "zk4541_unsynced_proposal_at_shutdown", "AppliedIsLogged"),
