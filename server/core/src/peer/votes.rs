@@ -146,6 +146,7 @@ impl Peer {
             && matches!(&self.role, RoleState::Learning(learner) if learner.leader == from)
         {
             self.keep(from, notification);
+            self.join_round_of_candidate(notification);
         }
 
         // Only senders that look for a leader get an answer: two members that have one would answer each other for
@@ -156,6 +157,24 @@ impl Peer {
             parts
                 .out
                 .emit(Effect::SendVote { to: from, notification: self.answer(notification, vote, state) });
+        }
+    }
+
+    /// Repeats this member's vote in a later round, if the one that it has elected still offers itself with the same history.
+    ///
+    /// A member outside the committed voters elects as soon as those agree. But the candidate may need it for the quorum of a
+    /// proposed configuration. Two such members could each begin a round just after the other has left the election, for ever.
+    fn join_round_of_candidate(&mut self, offer: &Notification) {
+        let is_outsider = !self.member.members().committed.is_voter(self.member.my_id());
+        let has_served = self.serves() == Some(true);
+        let RoleState::Learning(learner) = &mut self.role else { return };
+
+        let (vote, round) = (&mut learner.vote, Round::from_wire(offer.election_epoch));
+        let is_same =
+            (vote.leader, vote.zxid, vote.peer_epoch) == (offer.leader, offer.zxid, offer.peer_epoch);
+        if is_outsider && !has_served && is_same && round > vote.round {
+            vote.round = round;
+            self.round = round;
         }
     }
 

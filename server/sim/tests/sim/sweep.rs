@@ -82,6 +82,7 @@ fn rare_stories_pass() {
     for (from, fault) in [
         (13_000_623, "a restart loses the key of a new ensemble's first sessions"),
         (14_000_840, "the only member that can lead leaves the old voter a turn of syncLimit"),
+        (16_011_970, "two new voters are never in the same round as the candidate that needs both"),
         (14_007_086, "a member whose tree lags behind its log takes its own snapshots for copies"),
         (
             ADMIN_SEEDS + 15_000_733,
