@@ -54,14 +54,14 @@ def server(tmp_path: Path) -> Iterator[Member]:
     member.stop()
 
 
-def test_the_keeper_map_workload_takes_at_most_540_requests(server: Member, tmp_path: Path) -> None:
+def test_the_keeper_map_workload_takes_at_most_30_requests(server: Member, tmp_path: Path) -> None:
     java = Member(tmp_path / "java", JAVA).start()
     with Chdb(tmp_path / "a", server.address) as ours, Chdb(tmp_path / "b", java.address) as theirs:
         assert ours.keeper_map()[0] == theirs.keeper_map()[0] == ["", "", "499", ""]
         received = [int(member.metrics()["zk_packets_received"]) for member in (server, java)]
     java.stop()
     print(f"requests: {received}")
-    assert received[0] <= 540 and received[1] > 1500
+    assert received[0] <= 30 and received[1] > 1000
 
 
 def test_a_table_of_more_than_a_packet_is_read_and_dropped_and_a_large_row_fails_alone(server: Member, tmp_path: Path) -> None:
