@@ -59,6 +59,7 @@ def test_a_member_is_fenced_and_resynced_on_request(operator, namespace):
     def member():
         return next(member for member in zoo.status()["members"] if member["id"] == 1)
 
+    assert "Mode: " in namespace.kubectl("exec", "zoo-0", "-c", "zookeeper", "--", "zkServer.sh", "status")
     namespace.zk("fence", "zoo", "zoo-0")
     wait_until(lambda: member().get("fenced"), 60, "the fence", pause_s=0.5)
     assert "1" in namespace.zk("fence", "zoo", 9, code=1), "those there are are named"

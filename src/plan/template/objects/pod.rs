@@ -351,6 +351,11 @@ fn environment(ensemble: &ZkEnsemble) -> Vec<Value> {
         "name": "ZKENSEMBLE_NAMESPACE",
         "valueFrom": { "fieldRef": { "fieldPath": "metadata.namespace" } },
     }));
+
+    // Where `zkServer.sh` looks for `zoo.cfg`. The API server refuses a name twice.
+    if ensemble.spec.pod_template.env.iter().all(|variable| variable.name != "ZOOCFGDIR") {
+        variables.push(json!({ "name": "ZOOCFGDIR", "value": CONFIG_DIR }));
+    }
     variables
 }
 
