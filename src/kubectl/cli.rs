@@ -364,8 +364,8 @@ pub(super) struct MemberRequest {
     #[arg(required_unless_present = "cancel")]
     pub(super) member: Option<String>,
     /// Withdraw the request.
-    #[arg(long, conflicts_with = "member")]
-    cancel: bool,
+    #[arg(long)]
+    pub(super) cancel: bool,
     #[command(flatten)]
     pub(super) wait: WaitArgs,
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use anyhow::{Context as _, bail, ensure};
 use zk_crd::{
     ACKNOWLEDGE, APPROVE, ConditionType, FENCE, LEAD, MOVE, MemberState, MemberStatus, PAUSE, PROMOTE, Phase,
-    REPLACE, RESTARTED_AT, RESYNC, ZkEnsemble,
+    REPLACE, RESTARTED_AT, RESYNC, RequestState, ZkEnsemble,
 };
 use zk_plan::Timestamp;
 
@@ -38,6 +38,23 @@ pub(super) fn member<'a>(ensemble: &'a ZkEnsemble, word: &str) -> anyhow::Result
             members.iter().map(|member| format!("{} ({})", member.id, member.name)).collect();
         format!("{} has no member {word}, but {}", ensemble.name(), known.join(", "))
     })
+}
+
+/// As [`member`], for a request that needs another member to serve meanwhile, or to have the data.
+fn dispensable_member<'a>(ensemble: &'a ZkEnsemble, word: &str) -> anyhow::Result<&'a MemberStatus> {
+    let member = member(ensemble, word)?;
+    ensure!(
+        !member.voter || ensemble.spec.replicas > 1,
+        "{} is the only voter: no other member has its data",
+        member.name
+    );
+    Ok(member)
+}
+
+/// The pod of the member `id`, which may no longer exist.
+fn name_of(ensemble: &ZkEnsemble, id: &impl ToString) -> String {
+    let id = id.to_string();
+    member(ensemble, &id).map_or_else(|_| format!("member {id}"), |row| row.name.clone())
 }
 
 /// Restarts all members.
@@ -114,7 +131,7 @@ pub(super) fn fence(ensemble: &ZkEnsemble, words: &[String]) -> anyhow::Result<A
     let mut ids = fenced(ensemble)?;
     let mut names = Vec::new();
     for word in words {
-        let member = member(ensemble, word)?;
+        let member = dispensable_member(ensemble, word)?;
         ids.insert(member.id);
         names.push(member.name.as_str());
     }
@@ -132,22 +149,20 @@ pub(super) fn unfence(ensemble: &ZkEnsemble, words: &[String]) -> anyhow::Result
             .map(|member| member.id)
             .or_else(|error| word.parse().map_err(|_| error))?;
         if !ids.remove(&id) {
-            bail!("member {id} is not among the fenced ones, {before:?}");
+            let fenced: Vec<String> = before.iter().map(|id| name_of(ensemble, id)).collect();
+            bail!("{} is not fenced, only {}", name_of(ensemble, &id), fenced.join(", "));
         }
     }
     if words.is_empty() {
         ids.clear();
     }
-    let name = |id: &u64| {
-        member(ensemble, &id.to_string()).map_or_else(|_| format!("member {id}"), |row| row.name.clone())
-    };
-    let freed: Vec<String> = before.difference(&ids).map(name).collect();
+    let freed: Vec<String> = before.difference(&ids).map(|id| name_of(ensemble, id)).collect();
     fence_edit(&ids, format!("{} may take part again", freed.join(", ")))
 }
 
 /// Asks for a resync of a member.
 pub(super) fn resync(ensemble: &ZkEnsemble, word: &str, now: Timestamp) -> anyhow::Result<AnnotationEdit> {
-    let member = member(ensemble, word)?;
+    let member = dispensable_member(ensemble, word)?;
     let told = format!(
         "{} takes over the leader's data as soon as the others can spare it; if {} does not list the request, check that the operator runs",
         member.name,
@@ -177,12 +192,7 @@ pub(super) fn replace(ensemble: &ZkEnsemble, word: &str, now: Timestamp) -> anyh
 
 /// Asks for a new volume on another node for a healthy member.
 pub(super) fn relocate(ensemble: &ZkEnsemble, word: &str, now: Timestamp) -> anyhow::Result<AnnotationEdit> {
-    let (member, name) = (member(ensemble, word)?, ensemble.name());
-    ensure!(
-        !member.voter || ensemble.spec.replicas > 1,
-        "{} is the only voter: no other member has its data",
-        member.name
-    );
+    let (member, name) = (dispensable_member(ensemble, word)?, ensemble.name());
     let told = format!(
         "{} gets a new volume on another node as soon as all members are in sync; see: {} status {name} --watch",
         member.name,
@@ -222,6 +232,41 @@ pub(super) fn lead(ensemble: &ZkEnsemble, word: &str, now: Timestamp) -> anyhow:
         false => format!("the leader hands over to {} as soon as that member is in sync", member.name),
     };
     Ok(AnnotationEdit { annotation: LEAD, value: Some(format!("{}@{}", member.id, seconds(now))), told })
+}
+
+/// The id in a request such as `2@2026-12-17T06:00:00Z`.
+fn member_in(request: &str) -> &str {
+    request.split_once('@').map_or(request, |(id, _)| id)
+}
+
+/// An annotation holds one request. Adds to the message if `edit` takes the place of an open one for another member.
+pub(super) fn naming_replaced(ensemble: &ZkEnsemble, mut edit: AnnotationEdit) -> AnnotationEdit {
+    let Some(earlier) = ensemble.annotation(edit.annotation) else { return edit };
+    let has_ended = ensemble.status.iter().flat_map(|status| &status.requests).any(|request| {
+        request.value == earlier && matches!(request.state, RequestState::Done | RequestState::Refused)
+    });
+
+    if !has_ended && edit.value.as_deref().map(member_in) != Some(member_in(earlier)) {
+        let pod = name_of(ensemble, &member_in(earlier));
+        edit.told = format!(
+            "{}\nthis replaces the open request for {pod}: repeat that afterwards, if you still need it",
+            edit.told
+        );
+    }
+    edit
+}
+
+/// Withdraws the request in `annotation`, which must be for the member `word` if the user names one.
+pub(super) fn cancel_for(
+    ensemble: &ZkEnsemble,
+    annotation: &'static str,
+    word: Option<&str>,
+) -> anyhow::Result<AnnotationEdit> {
+    if let Some((word, asked)) = word.zip(ensemble.annotation(annotation).map(member_in)) {
+        let is_meant = word == asked || member(ensemble, word)?.id.to_string() == asked;
+        ensure!(is_meant, "the request is for {}, not for {word}", name_of(ensemble, &asked));
+    }
+    cancel(ensemble, annotation)
 }
 
 /// Withdraws the request in `annotation`.
@@ -314,6 +359,40 @@ mod tests {
         assert!(replace(&zoo, "1", Timestamp::UNIX_EPOCH).is_err());
         let edit = cancel(&ensemble("zkensemble.dev/replace: x", ""), REPLACE).expect("an edit");
         assert_eq!((edit.annotation, edit.value), (REPLACE, None));
+    }
+
+    /// Fault: the first request vanished without a word.
+    #[test]
+    fn a_request_names_the_open_one_that_it_replaces() {
+        let told = |word: &str, state: &str| {
+            let status = format!("requests: [{{ name: resync, value: 1@x, state: {state} }}]");
+            let zoo = ensemble("zkensemble.dev/resync: 1@x", &status);
+            naming_replaced(&zoo, resync(&zoo, word, Timestamp::UNIX_EPOCH).expect("an edit")).told
+        };
+        assert!(told("zoo-1", "Waiting").contains("replaces the open request for zoo-0"));
+        assert!(
+            !told("zoo-1", "Done").contains("replaces") && !told("zoo-0", "Waiting").contains("replaces")
+        );
+    }
+
+    #[test]
+    fn a_request_is_withdrawn_only_for_the_member_that_it_names() {
+        let zoo = ensemble("zkensemble.dev/resync: 1@x", "");
+        assert_eq!(cancel_for(&zoo, RESYNC, Some("zoo-0")).expect("an edit").value, None);
+        let error = cancel_for(&zoo, RESYNC, Some("zoo-1")).expect_err("another member");
+        assert_eq!(error.to_string(), "the request is for zoo-0, not for zoo-1");
+    }
+
+    #[test]
+    fn the_only_voter_cannot_be_fenced_resynced_or_moved() {
+        let mut zoo = ensemble("", "");
+        zoo.spec.replicas = 1;
+        zoo.status.as_mut().expect("a status").members[0].voter = true;
+
+        let now = Timestamp::UNIX_EPOCH;
+        for edit in [fence(&zoo, &words("zoo-0")), resync(&zoo, "zoo-0", now), relocate(&zoo, "zoo-0", now)] {
+            assert!(edit.expect_err("refused").to_string().contains("the only voter"));
+        }
     }
 
     #[test]

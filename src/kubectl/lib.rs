@@ -215,9 +215,11 @@ async fn request(
     annotation: &'static str,
     edit: fn(&ZkEnsemble, &str, Timestamp) -> anyhow::Result<AnnotationEdit>,
 ) -> anyhow::Result<()> {
-    let edit = |ensemble: &ZkEnsemble| match &args.member {
-        Some(member) => edit(ensemble, member, Timestamp::now()),
-        None => edits::cancel(ensemble, annotation),
+    let edit = |ensemble: &ZkEnsemble| match args.member.as_deref() {
+        Some(member) if !args.cancel => {
+            Ok(edits::naming_replaced(ensemble, edit(ensemble, member, Timestamp::now())?))
+        }
+        member => edits::cancel_for(ensemble, annotation, member),
     };
     follow(cluster, &args.name, output, args.wait, edit).await
 }
