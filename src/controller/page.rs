@@ -50,7 +50,7 @@ pub fn render(ensembles: &[ZkEnsemble]) -> String {
                 main {
                     @if ensembles.is_empty() { section { "There is no ensemble yet." } }
                     @if lines.len() > 1 { section .scroll { (overview(&lines)) } }
-                    @for line in &lines { (section(line.ensemble)) }
+                    @for line in &lines { (section(line)) }
                 }
                 script { (PreEscaped(SCRIPT)) }
             }
@@ -85,15 +85,14 @@ fn overview(lines: &[overview::Line<'_>]) -> Markup {
     }
 }
 
-fn section(ensemble: &ZkEnsemble) -> Markup {
-    let (severity, word) = summary::of(ensemble, Timestamp::now());
+fn section(&overview::Line { ensemble, severity, state, .. }: &overview::Line<'_>) -> Markup {
     let status = ensemble.status.clone().unwrap_or_default();
     html! {
         section id=(anchor(ensemble)) {
             h2 {
                 (ensemble.name())
                 @if let Some(namespace) = &ensemble.metadata.namespace { small { (namespace) } }
-                span .pill .(class(severity)) { (word) }
+                span .pill .(class(severity)) { (state) }
             }
             (figures(ensemble, &status))
             (problems(ensemble, &status))

@@ -237,7 +237,15 @@ fn unbound_pvc(context: &ReconcileContext<'_>, id: MemberId) -> Option<String> {
     let size = zk_crd::in_words(pvc.requested);
     Some(match &pvc.class {
         Some(class) if context.observed.volume_limits.missing_classes.contains(class) => {
-            format!("The cluster has no storage class {class}: correct spec.storage, or create that class. ")
+            // The API server refuses another class for a single voter, because it cannot know that the voter has no data yet.
+            let other_remedy = if context.ensemble.spec.replicas > 1 {
+                "correct spec.storage, or "
+            } else if context.ensemble.has_begun() {
+                ""
+            } else {
+                "delete the ZkEnsemble and this PVC and apply it with another class, or "
+            };
+            format!("The cluster has no storage class {class}: {other_remedy}create that class. ")
         }
         Some(class) => format!(
             "Its PVC has no volume of the storage class {class} yet: check that the class exists and can give {size}. "
