@@ -4,10 +4,11 @@
 use crate::source::{self, blank};
 
 /// These files get a resource with its status: to convert it, to show it to a user, or to serve a `ZkNode`.
-const READERS: [&str; 5] = [
+const READERS: [&str; 6] = [
     "src/plan/connection.rs",
     "src/plan/planner_memory/stored.rs",
     "src/plan/status/missed.rs",
+    "src/plan/status/overview.rs",
     "src/plan/status/summary.rs",
     "src/plan/status/text.rs",
 ];
