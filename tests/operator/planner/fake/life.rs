@@ -111,6 +111,18 @@ impl Fake {
         self.member(id.0).state = State::Dead(u32::MAX);
     }
 
+    /// A node that returns makes the volumes that still wait for it.
+    fn tick_selected_nodes(&mut self) {
+        let silent = self.members.iter().filter(|(_, member)| member.is_on_silent_node);
+        let silent: Vec<String> = silent.map(|(id, _)| self.node_name(*id)).collect();
+        for (id, node) in self.disks.selected_nodes.clone() {
+            if !silent.contains(&node.name) {
+                self.disks.selected_nodes.remove(&id);
+                self.member(id.0).state = State::Booting(2);
+            }
+        }
+    }
+
     /// Ends a member's process; the keeper starts it again after `ticks`.
     pub(crate) fn crash(&mut self, id: MemberId, ticks: u32) {
         if let Some(member) = self.members.get_mut(&id)
@@ -243,6 +255,7 @@ impl Fake {
         for id in ids {
             self.tick_member(id);
         }
+        self.tick_selected_nodes();
         self.tick_disks();
         self.last_copy = self.last_copy.saturating_sub(1);
         self.restore();
