@@ -9,7 +9,9 @@ use super::server_status::{ServerStatus, has_leader};
 use crate::planner_memory::Ensemble;
 use crate::revision::Revision;
 use crate::template::secrets::own_secret_name;
-use crate::template::secrets::{named_quorum_secret, quorum_secret_of_spec, recorded_quorum_secret};
+use crate::template::secrets::{
+    named_quorum_secret, quorum_secret_of_spec, recorded_quorum_secret, recorded_secret_of_user,
+};
 use crate::template::transition::{TransitionLevel, TransitionStage};
 
 /// The stage to which members are brought now. As a rule, it is the one nearest to the wanted stage that is compatible with all
@@ -124,7 +126,11 @@ pub(crate) fn remember(
         return Some(left.map_or_else(|| own_secret_name(ensemble.name()), str::to_owned));
     };
 
+    // A member that trusts only the user's Secret needs it on each way back to the operator's CA.
+    let leaves_own_ca = recorded_secret_of_user(ensemble).is_none()
+        && next(ensemble, observed).certificate_level() == Some(TransitionLevel::Off);
     if is_tls_used
+        && !leaves_own_ca
         && let Some(recorded) = recorded_quorum_secret(ensemble)
         && named != recorded
     {

@@ -277,14 +277,13 @@ impl<'a> EnsembleView<'a> {
         usable.max_by_key(|revision| self.members_with(revision))
     }
 
-    /// Whether a member with `revision` could connect to at least one server that the leader counts, or to any one if there is no
-    /// leader. True if there is no such server. A change of TLS passes through several levels, and only neighbouring ones can
+    /// Whether a member with `revision` could connect to each server that the leader counts, or to each one if there is no
+    /// leader. A change of TLS passes through several levels, and only neighbouring ones can
     /// connect. After a long outage, the members may have left TLS in one step, and so be far from an earlier revision.
     fn can_connect(&self, revision: &Revision) -> bool {
         let own = TransitionStage::of(revision);
         let peers = self.all().filter(|member| self.leader().is_none() || self.counted(member.id));
-        let mut stages = peers.filter_map(MemberView::revision).map(TransitionStage::of).peekable();
-        stages.peek().is_none() || stages.any(|other| own.connects_with(other))
+        peers.filter_map(MemberView::revision).all(|other| own.connects_with(TransitionStage::of(other)))
     }
 
     /// The member called `id`.

@@ -392,6 +392,40 @@ fn members_change_to_the_ca_of_a_user_and_back_in_two_rolling_restarts_each() {
     assert!(!fake.pass().status.is_true(ConditionType::Degraded), "the user's Secret may go");
 }
 
+fn ca_level(fake: &Fake, id: u64) -> TransitionLevel {
+    TransitionStage::of(&fake.members[&MemberId(id)].revision).own_ca
+}
+
+/// Fault: if the user then removed its name, a member got the operator's certificate, which the others no longer trusted.
+#[test]
+fn a_secret_that_members_get_in_an_outage_is_recorded_before_they_join() {
+    let mut fake = Fake::settled(ensemble(3, 0));
+    fake.quality.insert(fake.revision(), Quality::Loner);
+    (1..=3).for_each(|id| fake.crash(MemberId(id), 1));
+    fake.run(60);
+
+    fake.spec().tls = Some(quorum_tls("a"));
+    assert_eq!(fake.pass().status.quorum_secret.as_deref(), Some("a"));
+}
+
+/// Fault: it was enough that one member trusted the operator's CA, although the voters did not.
+#[test]
+fn a_missing_member_gets_no_earlier_template_that_only_some_members_trust() {
+    let mut fake = Fake::settled(ensemble(3, 1));
+    let with_own_ca = fake.revision().to_string();
+    fake.spec().tls = Some(quorum_tls("a"));
+    fake.run_until(|fake| ca_level(fake, 101) == TransitionLevel::Accepted);
+    let trusts_both = fake.member(101).revision.clone();
+    arrive(&mut fake);
+
+    fake.member(101).revision = trusts_both;
+    fake.ensemble.status.as_mut().expect("a status").rollout.last_completed = Some(with_own_ca);
+    fake.spec().rollout.paused = true;
+    fake.delete(MemberId(1));
+    fake.run(10);
+    assert_eq!((ca_level(&fake, 1), fake.synced()), (TransitionLevel::Off, 3), "{}", fake.picture());
+}
+
 #[test]
 fn a_useless_certificate_of_a_user_costs_one_member_until_its_name_is_removed() {
     let mut fake = Fake::settled(ensemble(3, 0));
