@@ -41,7 +41,7 @@ use super::vote_bound;
 use crate::membership::{MemberId, Membership};
 use crate::observation::fence::Fence;
 use crate::observation::history::MemberFault;
-use crate::observation::server_status::{ServerStatus, has_faulty_files};
+use crate::observation::server_status::{ServerStatus, has_faulty_files, has_leader};
 use crate::observation::view::{Leadership, MemberHealth, MemberView};
 use crate::step::Step;
 
@@ -340,6 +340,10 @@ pub(crate) fn failure(member: &MemberView<'_>, status: &ServerStatus) -> Option<
 /// votes for a candidate that has all that A acknowledged. So A elects B and copies its data, and no write is lost.
 pub(crate) fn keeps_its_vote(context: &ReconcileContext<'_>, member: &MemberView<'_>) -> bool {
     if !member.voter || !matches!(context.view.leadership, Leadership::None) {
+        return false;
+    }
+    // The leader serves, and only the operator cannot reach it. The member would copy data that no gate has checked.
+    if context.view.voters().filter_map(MemberView::server_status).any(has_leader) {
         return false;
     }
     if !member.unusable() && log_end_if_fenced(member).is_none() {

@@ -164,6 +164,20 @@ fn play(fake: &mut Fake, (request, moment): (Request, Moment), random: &mut Rand
     assert_eq!(repair_by_status(fake), [""; 0]);
 }
 
+/// Fault: the operator took a leader that it could not reach for lost, and began the copy without any gate.
+#[test]
+fn a_fenced_member_does_not_copy_from_a_leader_that_only_its_followers_reach() {
+    let mut fake = with_volumes(None);
+    asks_for_resync(&mut fake);
+    let fenced = await_emptied(&mut fake);
+
+    let leader = fake.leader.expect("a leader");
+    fake.member(leader.0).unreachable = 10;
+    fake.run(5);
+    assert_eq!(fake.members[&fenced].store.resync, None, "{}", fake.picture());
+    assert_eq!(repair_by_status(&mut fake), [""; 0]);
+}
+
 /// A part of each walk that ends with more than one voter.
 pub(crate) fn strikes(fake: &mut Fake, seed: u64) {
     if fake.wanted().voters.len() > 1 {
