@@ -262,7 +262,9 @@ def test_a_voter_from_before_the_file_initialize_does_not_win_a_tie(hosts):
     hosts.run(f'{MOVE_AWAY}; touch "$DIR/initialize"', 1, 2)
     hosts.start(1, 2)
     hosts.write("new")
-    hosts.stop()
+    # The follower stops first. A handover would make its log longer, and it would win without a wait.
+    hosts.stop(1)
+    hosts.stop(2)
 
     hosts.run('rm -r "$DIR/version-2"', 2)
     boot(hosts, 1, 2, 3)
