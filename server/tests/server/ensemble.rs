@@ -284,6 +284,8 @@ fn members_of_one_machine_may_share_their_observer_master_port() {
     );
     let mut ensemble = Ensemble::new(2, |id| dir.path().join(id.to_string()), &observer);
     ensemble.members.iter_mut().for_each(Member::spawn_initialized);
+    // A follower that does not serve yet refuses the observer, which then goes to the leader.
+    ensemble.members.iter().for_each(|member| drop(member.client()));
     let written = std::fs::read_to_string(&ensemble.members[0].config).expect("configuration");
     let shared = written.split_once("initLimit").expect("what all members have").1;
     let mut member = Member::new(&dir.path().join("3"), &format!("initLimit{shared}"));
