@@ -106,7 +106,7 @@ fn nearest(wanted: TransitionLevel, used: &[TransitionLevel]) -> TransitionLevel
 
 /// The Secret for TLS to record in the status. None when no member needs it any more. While TLS is in use, a new Secret replaces
 /// the recorded one only after a member joined with it. `joined` says whether a member is known to have joined with a revision,
-/// which means that it has synced with a leader and caught up.
+/// which means that it has synced with a leader and caught up. That keeps a Secret that does not work from becoming the way back.
 pub(crate) fn remember(
     ensemble: &Ensemble,
     observed: &Observed,
@@ -126,7 +126,8 @@ pub(crate) fn remember(
         return Some(left.map_or_else(|| own_secret_name(ensemble.name()), str::to_owned));
     };
 
-    // A member that trusts only the user's Secret needs it on each way back to the operator's CA.
+    // The exception: members that get only the user's Secret no longer trust the operator's CA. Their way back to it needs that
+    // Secret, so it is recorded before they join, as in an outage.
     let leaves_own_ca = recorded_secret_of_user(ensemble).is_none()
         && next(ensemble, observed).certificate_level() == Some(TransitionLevel::Off);
     if is_tls_used

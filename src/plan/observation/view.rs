@@ -278,8 +278,8 @@ impl<'a> EnsembleView<'a> {
     }
 
     /// Whether a member with `revision` could connect to each server that the leader counts, or to each one if there is no
-    /// leader. A change of TLS passes through several levels, and only neighbouring ones can
-    /// connect. After a long outage, the members may have left TLS in one step, and so be far from an earlier revision.
+    /// leader. One is not enough, because any voter may lead next. After a long outage, the members may have skipped
+    /// [levels](crate::template::transition), and so be far from an earlier revision.
     fn can_connect(&self, revision: &Revision) -> bool {
         let own = TransitionStage::of(revision);
         let peers = self.all().filter(|member| self.leader().is_none() || self.counted(member.id));
