@@ -80,12 +80,16 @@ impl<S: Store, C: Clock> Archive<S, C> {
         Self { max_wait: (0, Duration::ZERO), ..self }
     }
 
+    pub fn uid(&self) -> &str {
+        &self.uid
+    }
+
     pub(crate) fn root(&self) -> String {
         format!("{}/{}", self.ensemble, self.uid)
     }
 
     /// The path of an entry right below the root.
-    fn top(&self, entry: impl std::fmt::Display) -> String {
+    pub(crate) fn top(&self, entry: impl std::fmt::Display) -> String {
         format!("{}/{}/{entry}", self.ensemble, self.uid)
     }
 

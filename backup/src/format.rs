@@ -3,6 +3,7 @@
 //! ```text
 //! NAME/UID/index.HISTORY.NUMBER.FOLDER   empty: this backup exists until retention deletes it
 //!          restore.N                     empty: the backups were restored N times
+//!          origin.N.json                 the ensemble's namespace, name and spec; the highest N counts
 //!          FOLDER/snapshot.ZXID
 //!                 backup.json            written when the snapshot is verified
 //!                 log.ZXID               the transactions from ZXID on, up to the next segment
@@ -98,6 +99,7 @@ pub(crate) struct EndMarker {
 pub(crate) enum BackupFile {
     Index(BackupRank, FolderName),
     Restore(u16),
+    Origin(u64),
     Snapshot(Zxid),
     /// A *segment*: a log file with the transactions from this zxid on.
     Segment(Zxid),
@@ -122,6 +124,7 @@ impl BackupFile {
                 FolderName::read(name)?,
             ),
             ["restore", count] => Self::Restore(count.parse().ok()?),
+            ["origin", number, "json"] => Self::Origin(number.parse().ok()?),
             ["snapshot", zxid] => Self::Snapshot(read_zxid(zxid)?),
             ["log", zxid] => Self::Segment(read_zxid(zxid)?),
             ["link", before, first] => Self::Link(read_zxid(before)?, read_zxid(first)?),
@@ -138,6 +141,7 @@ impl std::fmt::Display for BackupFile {
         match self {
             Self::Index(rank, name) => write!(f, "index.{}.{}.{name}", rank.history, rank.number),
             Self::Restore(count) => write!(f, "restore.{count}"),
+            Self::Origin(number) => write!(f, "origin.{number}.json"),
             Self::Snapshot(zxid) => write!(f, "snapshot.{:x}", zxid.0),
             Self::Segment(zxid) => write!(f, "log.{:x}", zxid.0),
             Self::Link(before, first) => write!(f, "link.{:x}.{:x}", before.0, first.0),

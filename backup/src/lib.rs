@@ -34,6 +34,7 @@ mod format;
 mod history;
 mod listing;
 mod mutants;
+mod origin;
 pub mod ports;
 mod replay;
 mod restore;

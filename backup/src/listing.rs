@@ -1,13 +1,14 @@
 //! What a destination holds, for users.
 
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use zk_member_api::Zxid;
 
 use crate::archive::{Archive, ScanDepth};
 use crate::catalog::{Backup, Catalog};
 use crate::check::check;
 use crate::format::{BackupFile, FolderName};
-use crate::ports::{BackupError, Clock, Store};
+use crate::ports::{BackupError, Clock, Store, lasting};
 use crate::time::Time;
 
 /// One backup.
@@ -35,6 +36,9 @@ pub struct BackupRow {
 pub struct BackupListing {
     pub ensemble: String,
     pub uid: String,
+    /// See [`Archive::origin`].
+    #[serde(default)]
+    pub origin: Option<Value>,
     pub backups: Vec<BackupRow>,
     /// Why other folders are left out.
     pub foreign: Vec<String>,
@@ -71,9 +75,20 @@ impl<S: Store, C: Clock> Archive<S, C> {
         BackupListing {
             ensemble: self.ensemble.clone(),
             uid: self.uid.clone(),
+            origin: None,
             backups,
             foreign: catalog.foreign.values().cloned().collect(),
         }
+    }
+
+    /// A damaged record of the origin does not hide the backups.
+    async fn listing_with_origin(&self, catalog: &Catalog) -> Result<BackupListing, BackupError> {
+        let mut listing = self.listing(catalog);
+        match lasting(self.origin().await)? {
+            Ok(origin) => listing.origin = origin,
+            Err(damage) => listing.foreign.push(damage.to_string()),
+        }
+        Ok(listing)
     }
 }
 
@@ -108,7 +123,7 @@ pub async fn ensembles(store: &impl Store, name: Option<&str>) -> Result<Vec<(St
 /// # Errors
 /// The store cannot be read.
 pub async fn list<S: Store, C: Clock>(archive: &Archive<S, C>) -> Result<BackupListing, BackupError> {
-    Ok(archive.listing(&archive.scan(ScanDepth::All).await?))
+    archive.listing_with_origin(&archive.scan(ScanDepth::All).await?).await
 }
 
 /// Replays each backup, and lists them with these results. Writes nothing.
@@ -124,5 +139,5 @@ pub async fn drill<S: Store, C: Clock>(archive: &Archive<S, C>) -> Result<Backup
             archive.remember(name, check(archive, place, &[], archive.clock.now()).await?, None);
         }
     }
-    Ok(archive.listing(&archive.catalog()))
+    archive.listing_with_origin(&archive.catalog()).await
 }

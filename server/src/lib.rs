@@ -13,6 +13,7 @@ extern crate zk_server as _;
 pub mod admin;
 pub mod admin_actions;
 mod audit;
+mod cgroup;
 pub mod cli;
 pub mod clock;
 pub mod config;

@@ -1,6 +1,6 @@
 //! Counts requests by client and by path, only while a user watches.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -8,7 +8,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use zk_core::client::Metered;
 use zk_jute::OpCode;
-use zk_member_api::insight::{PathLoad, RequestCounts};
+use zk_member_api::insight::{PathLoad, RequestCounts, ZkNodeLogin};
 
 use crate::net::known_client::KnownClient;
 
@@ -57,7 +57,7 @@ impl Window {
         }
     }
 
-    pub(crate) fn paths(&self, chroot_logins: &HashSet<String>) -> Vec<PathLoad> {
+    pub(crate) fn paths(&self, chroot_logins: &HashMap<String, ZkNodeLogin>) -> Vec<PathLoad> {
         let load = |((known, op, path), requests): (&RequestKind, &u64)| {
             let mut operation = OpCode::from_i32(*op).map(|op| format!("{op:?}")).unwrap_or_default();
             operation.get_mut(..1).into_iter().for_each(str::make_ascii_lowercase);
@@ -178,7 +178,7 @@ mod tests {
                 Some(&(client.clone(), 4, path)),
             );
         }
-        let paths = window.paths(&HashSet::new());
+        let paths = window.paths(&HashMap::new());
         assert!(paths.len() < 2 * PATHS_KEPT);
         let hot = paths.iter().find(|load| load.path == "/hot").expect("kept");
         assert_eq!((hot.operation.as_str(), hot.requests), ("getData", 1000));

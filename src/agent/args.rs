@@ -29,7 +29,7 @@ pub struct BackupsArgs {
     #[arg(long, value_name = "DESTINATION")]
     pub from: Option<String>,
     /// The UID of the ensemble, if several ensembles of that name wrote backups there.
-    #[arg(long, requires = "from")]
+    #[arg(long)]
     pub uid: Option<String>,
     /// The address of the object store, if it is not the provider's own [default for S3: $AWS_ENDPOINT_URL].
     #[arg(long, value_name = "URL", requires = "from")]
@@ -43,7 +43,10 @@ pub struct BackupsArgs {
 }
 
 /// A time as people type it, in the form of `spec.bootstrap.backup.time`.
-fn time(text: &str) -> Result<String, String> {
+///
+/// # Errors
+/// The forms that it takes.
+pub fn time(text: &str) -> Result<String, String> {
     text.parse::<Timestamp>()
         .or_else(|_| zk_settings::time(text, &ZonedDateTime::now()))
         .map(|time| time.to_string())

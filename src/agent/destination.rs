@@ -3,10 +3,11 @@
 use std::fmt::Write as _;
 use std::sync::Arc;
 
-use anyhow::{anyhow, bail, ensure};
+use anyhow::{Context as _, anyhow, bail, ensure};
 use serde_json::json;
 use zk_backup::ports::Clock as _;
 use zk_backup::{Archive, BackupListing, BackupRow, ReplayTarget, Time, drill, ensembles, list, restore};
+use zk_crd::TreeStatus;
 use zk_text::Plain;
 use zk_text::table::aligned;
 
@@ -86,17 +87,71 @@ pub(super) async fn find(
 async fn choice(archives: Vec<Archive<Bucket, SystemClock>>) -> anyhow::Result<String> {
     let mut known = Vec::new();
     for archive in &archives {
-        let BackupListing { uid, backups, .. } = list(archive).await?;
-        known.extend(backups.last().map(|newest| (newest.first_time.floor(), uid)));
+        let listing = list(archive).await?;
+        let namespace =
+            origin(&listing).map(|origin| format!("namespace {}, ", origin.namespace)).unwrap_or_default();
+        known.extend(
+            listing.backups.last().map(|newest| (newest.first_time.floor(), listing.uid.clone(), namespace)),
+        );
     }
     known.sort_unstable();
     let named: Vec<String> = known
         .iter()
         .rev()
         .take(NAMED_MAX)
-        .map(|(time, uid)| format!("{uid} (last snapshot {time})"))
+        .map(|(time, uid, namespace)| format!("{uid} ({namespace}last snapshot {time})"))
         .collect();
     Ok(format!("name one of the {} ensembles that have backups here: {}", archives.len(), named.join(", ")))
+}
+
+/// The rest of a refusal, if another ensemble of this name may have the time that the user wants. Otherwise empty.
+pub(super) async fn other_ensembles(bucket: &Arc<Bucket>, name: &str) -> String {
+    let all = fitting(bucket, Some(name), None).await.unwrap_or_default();
+    if all.len() < 2 {
+        return String::new();
+    }
+    choice(all).await.map(|choice| format!(". Or add --uid, and {choice}")).unwrap_or_default()
+}
+
+/// None if the backups have no record, or one that this program cannot read.
+fn origin(listing: &BackupListing) -> Option<zk_plan::restore::Origin> {
+    serde_json::from_value(listing.origin.clone()?).ok()
+}
+
+/// Backups from which a restore works.
+#[derive(Debug)]
+pub struct Verified {
+    pub uid: String,
+    /// None if the backups have no record.
+    pub origin: Option<zk_plan::restore::Origin>,
+    pub tree: TreeStatus,
+}
+
+/// Restores one point of the ensemble `name` at `--from` in memory. Without `time` and `zxid`, that is the latest one.
+///
+/// # Errors
+/// As [`backups`], or the point cannot be restored, or the record of the origin cannot be read.
+pub async fn verify(
+    args: &BackupsArgs,
+    name: &str,
+    time: Option<&str>,
+    zxid: Option<&str>,
+) -> anyhow::Result<Verified> {
+    let target = target(time, zxid).map_err(|why| anyhow!("--{why}"))?;
+    let archive = find(&open(args)?, name, args.uid.as_deref()).await?;
+    let origin = archive.origin().await?.map(serde_json::from_value).transpose();
+    let origin = origin.context("the record of the ensemble's spec cannot be read: upgrade this program")?;
+
+    let tree = describe(SystemClock::start().now(), restore(&archive, target).await?.summary);
+    Ok(Verified { uid: archive.uid().to_owned(), origin, tree })
+}
+
+/// What a restore gives, for people.
+#[must_use]
+pub fn result(tree: &TreeStatus) -> String {
+    let written =
+        tree.last_write_time.as_ref().map(|time| format!(", last write at {time}")).unwrap_or_default();
+    format!("a restore gives {} znodes at {}, digest {}{written}", tree.nodes, tree.zxid, tree.digest)
 }
 
 fn open(args: &BackupsArgs) -> anyhow::Result<Arc<Bucket>> {
@@ -137,8 +192,7 @@ pub async fn drills(args: &DrillArgs, as_json: bool) -> anyhow::Result<()> {
     if as_json {
         println!("{:#}", json!(tree));
     } else {
-        let written = tree.last_write_time.map(|time| format!(", last write at {time}")).unwrap_or_default();
-        println!("a restore gives {} znodes at {}, digest {}{written}", tree.nodes, tree.zxid, tree.digest);
+        println!("{}", result(&tree));
     }
     Ok(())
 }
@@ -198,7 +252,12 @@ fn table(listing: &BackupListing) -> String {
     };
     let titles =
         ["BACKUP", "FROM", "TO", "FIRST ZXID", "LAST ZXID", "ZNODES", "SIZE", "VERIFIED"].map(str::to_owned);
-    let mut text = format!("ensemble {}, uid {}\n", Plain(&listing.ensemble), Plain(&listing.uid));
+    let BackupListing { ensemble, uid, .. } = listing;
+    let heading = match origin(listing) {
+        Some(origin) => format!("ensemble {}/{ensemble}, uid {uid}: {}", origin.namespace, origin.summary()),
+        None => format!("ensemble {ensemble}, uid {uid}: namespace and spec not recorded"),
+    };
+    let mut text = format!("{}\n", Plain(&heading));
     text += &aligned(std::iter::once(titles).chain(listing.backups.iter().map(cells)));
     for row in &listing.backups {
         for (what, why) in [("gap before", &row.gap), ("corruption in", &row.damage)] {

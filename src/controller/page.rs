@@ -5,6 +5,7 @@
 
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use zk_crd::{MemberStatus, ZkEnsemble, ZkEnsembleStatus};
+use zk_member_api::latency::shown_ms;
 use zk_plan::Role;
 use zk_plan::Timestamp;
 use zk_plan::status::summary::Severity;
@@ -16,8 +17,22 @@ const SCRIPT: &str = include_str!("page/live.js");
 const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; connect-src 'self'; img-src data:";
 /// The used share of a disk, in percent, from which the page highlights it.
 const DISK_HIGH: u8 = 80;
-const COLUMNS: [&str; 11] =
-    ["Member", "Id", "Node", "Role", "State", "Epoch", "Zxid", "Lag", "Disk", "Revision", "Restarts"];
+const COLUMNS: [&str; 14] = [
+    "Member",
+    "Id",
+    "Node",
+    "Role",
+    "State",
+    "Epoch",
+    "Zxid",
+    "Lag",
+    "Disk",
+    "Write",
+    "Fsync",
+    "Connections",
+    "Revision",
+    "Restarts",
+];
 
 fn class(severity: Severity) -> &'static str {
     match severity {
@@ -164,6 +179,9 @@ fn row(member: &MemberStatus, status: &ZkEnsembleStatus) -> Markup {
             td { (shown(member.zxid.as_ref())) }
             td { (shown(member.lag)) }
             td { (disk(member.disk.as_deref())) }
+            td { (shown(member.write_latency_ms.map(shown_ms))) }
+            td { (shown(member.fsync_ms.map(shown_ms))) }
+            td { (shown(member.connections)) }
             td { (member.revision) @if is_old { " (old)" } }
             td { (member.restarts) }
         }
@@ -231,7 +249,8 @@ mod tests {
         ];
         let page = render(&[ensemble(&format!(
             "{{ synced: 2, leader: zoo-0, memory: 7%, conditions: [{}], rollout: {{ revision: new }}, members: [
-                {{ id: 1, name: zoo-0, role: leader, joined: true, state: in sync, revision: new, disk: 41%, node: worker-7 }},
+                {{ id: 1, name: zoo-0, role: leader, joined: true, state: in sync, revision: new, disk: 41%, node: worker-7,
+                   writeLatencyMs: 2700, fsyncMs: 0, connections: 12 }},
                 {{ id: 2, name: zoo-1, role: follower, state: divergent, revision: old }} ], problems: [{{ urgent: true, message: zoo-1 has wrong data }}] }}",
             conditions.join(", ")
         ))]);
@@ -245,6 +264,7 @@ mod tests {
             "value=\"41\"",
             "<td>1</td><td>worker-7</td>",
             "old (old)",
+            "<td>2.7s</td><td>&lt;1ms</td><td>12</td>",
         ] {
             assert!(page.contains(part), "{part} is not in\n{page}");
         }

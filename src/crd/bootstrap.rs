@@ -127,6 +127,11 @@ pub struct RecoverySpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(regex(pattern = r"^0x[0-9a-fA-F]{1,16}$"))]
     pub zxid: Option<String>,
+    /// `kubectl zk restore` sets this to the UID of the resource that a restore in place replaces. Each member then moves the data on
+    /// its PVC into a directory of retained data, once for this value. It cannot be added to a resource that exists.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 63), regex(pattern = r"^[-0-9A-Za-z]+$"))]
+    pub replaces: Option<String>,
 }
 
 /// The backups of one ensemble.
@@ -143,6 +148,10 @@ pub struct RecoverySource {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63))]
     pub uid: Option<String>,
+    /// Whether the restore writes nothing into the source, as for a clone. Otherwise it counts itself there, so that the clients of
+    /// an earlier restore can connect to this one.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub read_only: bool,
 }
 
 fn highest_first_id() -> i32 {

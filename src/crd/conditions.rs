@@ -35,6 +35,8 @@ pub enum ConditionType {
     /// `MemoryHealthy` is true when the data fits into the memory of the members, and no member was killed for lack of memory in
     /// the last hour. It is unknown while a member does not answer and the others show no problem.
     MemoryHealthy,
+    /// `LatencyHealthy` exists only while it is false: the writes at a member have been slow for a minute. The message names the cause.
+    LatencyHealthy,
     /// `EpochFilesHealthy` is true when all members can use their data, and their files `acceptedEpoch` and `currentEpoch` are
     /// readable and match the values in memory. It is unknown while a member does not answer, unless another member has a fault.
     EpochFilesHealthy,
@@ -117,6 +119,8 @@ pub enum Reason {
     DiskPressure,
     /// A member has no leader, and its handshake of TLS or SASL with another member fails.
     HandshakeFailed,
+    /// For a minute, the median write at a member has taken 250 ms or more.
+    WritesSlow,
     /// A Secret that members need does not exist. Running members go on, and no member can start.
     SecretMissing,
     /// The Secret of `spec.auth` has no valid `jaas.conf`, or a Secret of `spec.tls` lacks a file, the right key or the members' host name. Running members

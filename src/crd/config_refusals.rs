@@ -55,6 +55,7 @@ const REASONS: &[(&str, &[&str])] = &[
         ],
     ),
     ("the name and the namespace of the resource are the id", &["ensemble.id"]),
+    ("use `kubectl zk restore`", &["data.restoreId"]),
     ("the operator tells each member the zone of its node", &["keeper.availabilityZone"]),
     ("members authenticate each other by certificates; use spec.tls.quorum", &["quorum.auth."]),
     (

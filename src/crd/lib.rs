@@ -41,7 +41,7 @@ pub use config_keys::{ConfigKey, config_keys};
 pub use config_values::ValueKind;
 pub use data_status::{BackupStatus, MigrationStatus, OrphanedChroot, RestoreStatus, TreeStatus};
 pub use metadata::InheritedMetadata;
-pub use node::{NodeReclaimPolicy, ZkNode, ZkNodeSpec, ZkNodeStatus};
+pub use node::{LimitsSpec, NodeReclaimPolicy, ZkNode, ZkNodeSpec, ZkNodeStatus};
 pub use own_secrets::ACTS_SUFFIX;
 pub use pod_template::{PodTemplate, PodVolume};
 pub use protection::{AuthSpec, ClientAuth, ClientTlsSpec, IssuerRef, Login, QuorumTlsSpec, TlsSpec};
@@ -60,7 +60,9 @@ pub use status::{
     LostWrites, MemberStatus, NetworkPolicyStatus, NextCommand, Problem, RESTORING, RequestState,
     RequestStatus, RolloutStatus, StorageClassesStatus, VolumesStatus, VoteBound, ZkEnsembleStatus,
 };
-pub use surroundings::{DisruptionBudgetSpec, MetricsSpec, NetworkPolicyMode, NetworkPolicySpec, Tenant};
+pub use surroundings::{
+    DisruptionBudgetSpec, MetricsSpec, NetworkPolicyMode, NetworkPolicySpec, Tenant, TenantQuota,
+};
 pub use words::{MemberState, Phase, RequestKind, Word};
 
 /// Prefix of a `spec.image` that names a zk-server binary on this machine. Only for local mode.

@@ -56,6 +56,9 @@ const SOME_SIZE: &str = "quantity(self).isGreaterThan(quantity('0'))";
 
 const SAME_ORIGIN: &str = "(has(self.spec.bootstrap) && has(self.spec.bootstrap.ensemble)) == \
     (has(oldSelf.spec.bootstrap) && has(oldSelf.spec.bootstrap.ensemble))";
+const SAME_REPLACED: &str = "!has(self.spec.bootstrap) || !has(self.spec.bootstrap.backup) || !has(self.spec.bootstrap.backup.replaces) || \
+    has(oldSelf.spec.bootstrap) && has(oldSelf.spec.bootstrap.backup) && has(oldSelf.spec.bootstrap.backup.replaces) && \
+    self.spec.bootstrap.backup.replaces == oldSelf.spec.bootstrap.backup.replaces";
 const OTHER_CLAIMS: &str = "!has(self.spec.bootstrap) || !has(self.spec.bootstrap.volumes) || \
     self.spec.bootstrap.volumes.name != self.metadata.name";
 
@@ -79,6 +82,8 @@ const OTHER_CLAIMS: &str = "!has(self.spec.bootstrap) || !has(self.spec.bootstra
     validation = Rule::new(LOG_CLASS_MOVES).message(CLASS_MESSAGE).field_path(".spec.storage.log.storageClassName"),
     validation = Rule::new(SAME_ORIGIN).field_path(".spec.bootstrap.ensemble")
         .message("cannot be added or removed: it decides the ids of the members"),
+    validation = Rule::new(SAME_REPLACED).field_path(".spec.bootstrap.backup.replaces")
+        .message("cannot be added or changed: members would give up their data. Use `kubectl zk restore`"),
     validation = Rule::new(OTHER_CLAIMS).field_path(".spec.bootstrap.volumes.name")
         .message("must differ from the name of this ensemble, whose members would write to the old PVCs: rename the ensemble"),
     validation = also_accept_rule(0),

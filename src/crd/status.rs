@@ -510,6 +510,19 @@ pub struct MemberStatus {
     /// How full the member's volume is, in percent. While the member does not answer, this is the last known value.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disk: Option<String>,
+    /// The median time in which the member answered a write, in milliseconds, over the last 30 seconds. Absent without writes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<i64>")]
+    pub write_latency_ms: Option<u64>,
+    /// The same for an fsync of its transaction log.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<i64>")]
+    pub fsync_ms: Option<u64>,
+    /// The member's client connections that have a session. Neither this figure nor the two times cause a write of the status, so
+    /// in an idle ensemble they can be three minutes old.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<i64>")]
+    pub connections: Option<u64>,
     /// The sizes to which `disk` refers. Internal to the operator: they keep a reading from before an expansion from growing the
     /// volume again.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -611,5 +624,13 @@ impl ZkEnsembleStatus {
     #[must_use]
     pub fn is_true(&self, wanted: ConditionType) -> bool {
         self.condition(wanted).is_some_and(|condition| condition.holds() == Some(true))
+    }
+}
+
+impl MemberStatus {
+    /// Whether the member answers, and runs a later server than 0.4.0. Only those report their connections.
+    #[must_use]
+    pub const fn is_newer_than_0_4(&self) -> bool {
+        self.connections.is_some()
     }
 }

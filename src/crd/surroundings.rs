@@ -7,6 +7,7 @@ use k8s_openapi::api::networking::v1::NetworkPolicyPeer;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::node::LimitsSpec;
 use super::pod_template::terse;
 
 /// The PodDisruptionBudget, which protects the quorum while nodes are drained.
@@ -64,6 +65,28 @@ pub struct Tenant {
     /// allows every path.
     #[schemars(length(max = 255), regex(pattern = r"^(/|(/[^/, ]+)+)$"))]
     pub path: String,
+    /// How much data all chroots of this entry may hold together, including those whose ZkNode is deleted. A write beyond that
+    /// fails with `QuotaExceeded`. This needs no `enforceQuota`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub quota: Option<TenantQuota>,
+    /// Limits for the connections of all ZkNodes of this entry together. Each member applies them on its own. A ZkNode's own limits
+    /// can only be stricter.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub limits: Option<LimitsSpec>,
+}
+
+/// The quota of a tenant. The fields have the names of the hard limits of a ZkNode.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+pub struct TenantQuota {
+    /// The most znodes in the tenant's chroots, including the chroots themselves.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1))]
+    pub count_hard_limit: Option<i64>,
+    /// The most bytes of data in these znodes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0))]
+    pub byte_hard_limit: Option<i64>,
 }
 
 /// How Prometheus finds the members. This needs the Prometheus operator.

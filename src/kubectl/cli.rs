@@ -267,10 +267,12 @@ pub(super) enum Command {
         timeout: u32,
     },
     /// List the backups that can be restored.
+    #[command(mut_arg("uid", |uid| uid.requires("from")))]
     Backups(BackupsArgs),
     /// Test the backups by restoring each one in memory. The command creates no ensemble.
     ///
     /// The backup agent of the ensemble does the work. With --from, your machine does it. The exit code is 1 if a backup is corrupt.
+    #[command(mut_arg("uid", |uid| uid.requires("from")))]
     Drill {
         #[command(flatten)]
         args: DrillArgs,
@@ -285,13 +287,12 @@ pub(super) enum Command {
         /// The file to write. It must not exist.
         file: PathBuf,
     },
-    /// Load a file that `export` wrote into a new ensemble. The ensemble needs `spec.bootstrap.file: true`.
-    Restore {
-        /// The name of the ZkEnsemble.
-        name: String,
-        /// The file that `export` wrote.
-        file: PathBuf,
-    },
+    /// Restore a backup in place, print the manifest for a restore or a clone, or load a file that `export` wrote.
+    ///
+    /// The command first restores the backup in memory: in the ensemble's backup agent, or with --from on your machine. A restore in
+    /// place then asks before it stops the ensemble. The members retain the replaced data until you `discard` it. After an
+    /// interruption, repeat the command.
+    Restore(RestoreArgs),
     /// Collect the ensemble's Kubernetes objects, events and logs in one file, without secrets.
     ///
     /// Only you may read the file. It has the logs of sidecars, so read it before you send it if a sidecar logs secrets.
@@ -378,6 +379,35 @@ pub(super) struct WaitArgs {
     pub(super) wait: bool,
     /// Seconds to wait with --wait. After that the command ends, but the operator still carries out the request.
     #[arg(long, default_value_t = 3600, value_name = "N", value_parser = seconds, requires = "wait")]
+    pub(super) timeout: u32,
+}
+
+/// Arguments of `restore`.
+#[derive(Debug, Args)]
+#[command(mut_arg("name", |name| name.index(1).required(true).help("The name of the ZkEnsemble")))]
+pub(super) struct RestoreArgs {
+    #[command(flatten)]
+    pub(super) backups: BackupsArgs,
+    /// A file that `export` wrote. The ensemble must be a new one with `spec.bootstrap.file: true`.
+    #[arg(index = 2, conflicts_with_all = ["from", "uid", "time", "zxid", "manifest", "clone", "confirm"])]
+    pub(super) file: Option<PathBuf>,
+    /// The time to restore, such as 2027-01-31T12:00:00Z [default: the last write that the backups have].
+    #[arg(long, alias = "at", conflicts_with = "zxid", value_parser = zk_agent::args::time)]
+    pub(super) time: Option<String>,
+    /// The last transaction to restore.
+    #[arg(long)]
+    pub(super) zxid: Option<zk_plan::Zxid>,
+    /// Only print the manifest that creates the ensemble again, as after the loss of its cluster. With --from, --namespace moves it.
+    #[arg(long, conflicts_with_all = ["clone", "confirm"])]
+    pub(super) manifest: bool,
+    /// Only print the manifest of a second ensemble with this name. It is as protected as the first, and writes no backups.
+    #[arg(long, value_name = "[NAMESPACE/]NAME", conflicts_with = "confirm")]
+    pub(super) clone: Option<String>,
+    /// The ensemble's name, to confirm a restore in place without a terminal.
+    #[arg(long, value_name = "NAME")]
+    pub(super) confirm: Option<String>,
+    /// Seconds to wait for each step of a restore in place.
+    #[arg(long, default_value_t = 3600, value_name = "N", value_parser = seconds)]
     pub(super) timeout: u32,
 }
 

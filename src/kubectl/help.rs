@@ -46,7 +46,11 @@ pub(super) const GROUPS: &[Group] = &[
             Entry::new("acknowledge", &["zoo"]),
             Entry::new(
                 "undelete",
-                &["zoo /app/config --at 14:00", "zoo /app/config --at 0x500001a2f --apply"],
+                &[
+                    "zoo /app/config --at 14:00",
+                    "zoo /app/config --at 0x500001a2f --apply",
+                    "zoo /app --at 10m --replace",
+                ],
             ),
             Entry::new("resync", &["zoo zoo-1 --wait"]).discards(),
             Entry::new("replace", &["zoo zoo-1 --wait", "zoo --cancel"]).discards(),
@@ -62,7 +66,15 @@ pub(super) const GROUPS: &[Group] = &[
             Entry::new("backups", &["zoo", "--from s3://backups/zookeeper"]),
             Entry::new("drill", &["zoo"]),
             Entry::new("export", &["zoo zoo.snapshot"]),
-            Entry::new("restore", &["copy zoo.snapshot"]),
+            Entry::new(
+                "restore",
+                &[
+                    "zoo --time 2027-01-31T12:00:00Z",
+                    "zoo --clone staging/zoo",
+                    "zoo --from s3://backups/zookeeper --manifest",
+                    "copy zoo.snapshot",
+                ],
+            ),
         ],
     ),
     ("Other", &[Entry::new("completion", &["bash"]), Entry::new("version", &[""])]),

@@ -36,6 +36,20 @@ struct Route {
 }
 
 impl Route {
+    fn new(cluster: &Cluster, scope: &Scope, object: String, port: u16, token: Option<String>) -> Rc<Self> {
+        Rc::new(Self {
+            flags: scope.flags(cluster.namespace()),
+            object,
+            port,
+            token,
+            forward: Mutex::default(),
+        })
+    }
+
+    fn member(self: Rc<Self>, name: String, id: Option<i64>) -> Member {
+        Member::new(name, id, async move |asked| self.ask(asked).await)
+    }
+
     /// The local port of the forward in `slot`. Starts one if there is none.
     async fn open(&self, slot: &mut Option<Forward>) -> anyhow::Result<u16> {
         slot.take_if(Forward::is_lost);
@@ -74,25 +88,18 @@ pub(super) async fn run(
         "the status of {name} lists no members yet: wait until the operator has looked at it"
     );
     let token = if command.needs_token() { Some(token(cluster, name).await?) } else { None };
-    let route = |object, port| {
-        let flags = scope.flags(cluster.namespace());
-        Rc::new(Route { flags, object, port, token: token.clone(), forward: Mutex::default() })
-    };
-    let member =
-        |name, id, route: Rc<Route>| Member::new(name, id, async move |asked| route.ask(asked).await);
     let mut ensemble = Ensemble::new("kubectl zk", arguments(scope, name));
     ensemble.elections = status.elections.into_iter().map(kept).collect();
     ensemble.also_accept = accepted_logins(resource.spec.auth.as_ref());
     let mut routes = Vec::new();
     for known in status.members {
-        let route = route(format!("pod/{}", known.name), POD_ADMIN_PORT);
-        ensemble.members.push(member(known.name.clone(), i64::try_from(known.id).ok(), route.clone()));
+        let route = Route::new(cluster, scope, format!("pod/{}", known.name), POD_ADMIN_PORT, token.clone());
+        ensemble.members.push(route.clone().member(known.name.clone(), i64::try_from(known.id).ok()));
         ensemble.last_ends.extend(known.last_end.map(|end| (known.name, end)));
         routes.push(route);
     }
     if resource.spec.backup.is_some() {
-        let agent = backup_deployment(name);
-        ensemble.backups = Some(member(agent.clone(), None, route(format!("deployment/{agent}"), PORT)));
+        ensemble.backups = Some(backup_agent(cluster, scope, name, token));
     }
     open_all(&routes).await;
     Ok(if command.run(ensemble, scope.output.is_some()).await? {
@@ -100,6 +107,12 @@ pub(super) async fn run(
     } else {
         ExitCode::FAILURE
     })
+}
+
+/// The backup agent of the ensemble `name`.
+pub(super) fn backup_agent(cluster: &Cluster, scope: &Scope, name: &str, token: Option<String>) -> Member {
+    let agent = backup_deployment(name);
+    Route::new(cluster, scope, format!("deployment/{agent}"), PORT, token).member(agent, None)
 }
 
 /// Each command begins with a question to all members, which have a few seconds for it. A login of kubectl may take longer.

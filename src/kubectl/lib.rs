@@ -21,6 +21,7 @@ mod help;
 mod incident;
 mod recover;
 mod report;
+mod restore;
 mod retain;
 mod shell;
 mod status;
@@ -79,6 +80,9 @@ async fn command(cli: Cli) -> anyhow::Result<ExitCode> {
         Command::Backups(args) if args.from.is_some() => destination::backups(args, as_json).await?,
         Command::Drill { args, .. } if args.backups.from.is_some() => {
             destination::drills(args, as_json).await?
+        }
+        Command::Restore(args) if args.backups.from.is_some() && args.only_prints() => {
+            restore::print_from_record(&scope, args).await?
         }
         _ => return on_cluster(scope, command).await,
     }
@@ -153,7 +157,7 @@ async fn on_cluster(scope: Scope, command: Command) -> anyhow::Result<ExitCode> 
         }
         Command::Drill { args, timeout } => drill(&cluster, &scope, args.backups.name, timeout).await?,
         Command::Export { name, file } => transfer::export(&cluster, &scope, &name, &file).await?,
-        Command::Restore { name, file } => transfer::restore(&cluster, &scope, &name, &file).await?,
+        Command::Restore(args) => restore::run(&cluster, &scope, &args).await?,
         Command::Report { name, file } => report::run(&cluster, &scope, &name, file, now).await?,
     }
     Ok(ExitCode::SUCCESS)

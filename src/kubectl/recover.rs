@@ -178,7 +178,8 @@ pub(super) async fn confirm_lead(
     ask(&ensemble, &warning, typed)
 }
 
-fn ask(ensemble: &ZkEnsemble, warning: &str, typed: Option<&str>) -> anyhow::Result<()> {
+/// Prints `warning`, and succeeds if the user types the name of the ensemble, or has `typed` it as an option.
+pub(super) fn ask(ensemble: &ZkEnsemble, warning: &str, typed: Option<&str>) -> anyhow::Result<()> {
     eprint!("{warning}");
     let typed = match typed {
         Some(typed) => typed.to_owned(),
@@ -195,7 +196,7 @@ fn ask(ensemble: &ZkEnsemble, warning: &str, typed: Option<&str>) -> anyhow::Res
     };
     ensure!(
         typed.trim() == ensemble.name(),
-        "{:?} is not {:?}: nothing was asked",
+        "{:?} is not {:?}: nothing was changed",
         typed.trim(),
         ensemble.name()
     );
@@ -253,7 +254,7 @@ mod tests {
         confirm(&ensemble("False"), &args("zoo\n"), &Volumes::default()).expect("confirmed");
         let error =
             confirm(&ensemble("False"), &args("yes"), &Volumes::default()).expect_err("refused").to_string();
-        assert_eq!(error, "\"yes\" is not \"zoo\": nothing was asked");
+        assert_eq!(error, "\"yes\" is not \"zoo\": nothing was changed");
     }
 
     #[test]

@@ -16,6 +16,8 @@ pub const PORT: u16 = 8080;
 pub const SECRETS: &str = "secrets";
 pub const VOLUME: &str = "volume";
 pub const LOG_VOLUME: &str = "log-volume";
+/// The file beside the values of Secrets that has the [record](crate::restore::Origin::record) for the backups.
+pub const ORIGIN: &str = "origin.json";
 
 /// All that an agent knows.
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -13,8 +13,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
 use zk_core::config::DigestAlgorithm;
-use zk_crd::{ConditionExt as _, Login, Tenant, ZkEnsemble, ZkNode, ZkNodeStatus};
-use zk_member_api::{ApplicationLimits, ChrootState, Claimant, Holder};
+use zk_crd::{ConditionExt as _, LimitsSpec, Login, Tenant, TenantQuota, ZkEnsemble, ZkNode, ZkNodeStatus};
+use zk_member_api::{ApplicationLimits, ChrootState, Claimant, Holder, Share};
 
 use super::layout::{Layout, POD_CLIENT_PORT, POD_SECURE_PORT};
 use crate::connection::{ClientHosts, published_ca};
@@ -329,14 +329,40 @@ pub fn holding_claimant(node: &ZkNode, ensemble: &ZkEnsemble, installation: &str
 /// The limits to send to the servers. None if the resource sets no limit.
 #[must_use]
 pub fn limits(node: &ZkNode) -> Option<ApplicationLimits> {
-    let spec = node.spec.limits?;
-    let limits = ApplicationLimits {
+    Some(server_limits(node.spec.limits?)).filter(|limits| *limits != ApplicationLimits::default())
+}
+
+fn server_limits(spec: LimitsSpec) -> ApplicationLimits {
+    ApplicationLimits {
         requests_per_second: at_least_one(spec.requests_per_second),
         bytes_per_second: at_least_one(spec.bytes_per_second),
         watches: at_least_one(spec.watches),
         sessions: at_least_one(spec.sessions),
+    }
+}
+
+/// The entries of `spec.tenants` that have a quota or limits.
+#[must_use]
+pub fn shares(ensemble: &ZkEnsemble) -> Vec<Share> {
+    let share = |tenant: &Tenant| {
+        let quota = tenant.quota.unwrap_or_default();
+        let limits = server_limits(tenant.limits.unwrap_or_default());
+        let is_limited = quota != TenantQuota::default() || limits != ApplicationLimits::default();
+        is_limited.then(|| Share {
+            namespace: tenant.namespace.clone(),
+            path: tenant.path.clone(),
+            nodes_max: at_least_one(quota.count_hard_limit),
+            bytes_max: quota.byte_hard_limit.map(|bytes| bytes.max(0).unsigned_abs()),
+            limits,
+        })
     };
-    (limits != ApplicationLimits::default()).then_some(limits)
+    ensemble.spec.tenants.iter().filter_map(share).collect()
+}
+
+/// Whether the chroot of `node` counts for `share`.
+#[must_use]
+pub fn counts_for(node: &ZkNode, share: &Share) -> bool {
+    node.metadata.namespace.as_ref() == Some(&share.namespace) && within(&node.spec.path, &share.path)
 }
 
 /// The schema of the resource has a minimum of 1 for a limit. A lower value that still arrives counts as 1.

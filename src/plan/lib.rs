@@ -50,6 +50,8 @@ pub mod orphans;
 pub mod placement;
 mod planner_memory;
 mod reconcilers;
+pub mod redaction;
+pub mod restore;
 mod revision;
 pub mod status;
 mod step;

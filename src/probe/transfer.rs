@@ -14,7 +14,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
 use tokio::time::timeout;
-use zk_member_api::{ChrootAnswer, ChrootRecord, ChrootRequest, Zxid};
+use zk_member_api::{ChrootAnswer, ChrootRecord, ChrootRequest, Share, Zxid, insight};
 
 use super::http::{MAX_ANSWER, ProbeError, Question, refusal};
 use super::tls::MemberTls;
@@ -135,6 +135,27 @@ impl AdminPort {
     pub async fn chroot(&self, request: &ChrootRequest) -> Result<ChrootAnswer, ProbeError> {
         let body = json!(request).to_string().into();
         Question { body, ..self.question(Method::POST, "/operator/chroot") }.json(SHORT).await
+    }
+
+    /// Puts the shares of the tenants in force, in place of all earlier ones.
+    ///
+    /// # Errors
+    /// The member refused, or did not answer.
+    pub async fn set_shares(&self, shares: &[Share]) -> Result<(), ProbeError> {
+        let body = json!(shares).to_string().into();
+        Question { body, ..self.question(Method::PUT, "/operator/shares") }.ask(SHORT).await.map(drop)
+    }
+
+    /// Asks a question of the commands for incidents.
+    ///
+    /// # Errors
+    /// The member refused the request, or did not answer.
+    pub async fn insight<T: DeserializeOwned>(
+        &self,
+        question: &insight::Question,
+    ) -> Result<insight::Reply<T>, ProbeError> {
+        let body = stream::iter([Ok(json!(question).to_string().into())]);
+        self.json(self.send(Method::POST, insight::PATH, body, SHORT).await?).await
     }
 
     /// The records of all chroots.

@@ -12,7 +12,6 @@ from zkharness.clients import client
 from zkharness.kubernetes import Namespace, host_address, kubectl, secret
 from zkharness.manual import block, command
 from zkharness.operators import Operator
-from zkharness.reader import TIME
 from zkharness.resources import ZkEnsemble
 from zkharness.s3 import KEYS, S3
 from zkharness.servers import wait_until
@@ -85,8 +84,9 @@ def test_a_new_ensemble_reports_no_failure_and_a_mistyped_pvc_is_named(operator:
     assert "BackupFailed" not in namespace.kubectl("get", "events")
     moment = datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
     namespace.zk("backup", "zoo")
-    drill = block("tasks/restore.md", "deploy/zoo-backup").replace("/backups", VOLUME["destinationPath"]).replace(TIME, moment)
-    assert "a restore gives" in namespace.kubectl(*drill.split()[1:])
+    listing = block("tasks/restore.md", "deploy/zoo-backup").replace("volume/backups", "volume" + VOLUME["destinationPath"])
+    assert f"ensemble {namespace.name}/zoo, uid " in namespace.kubectl(*listing.split()[1:])
+    assert "claimName: backups" in namespace.zk("restore", "zoo", "--time", moment, "--clone", "copy")
     zoo.apply(backup={"destinationPath": "/other", "volume": {"claimName": "bakups"}})
     assert 'persistentvolumeclaim "bakups" not found' in namespace.zk("drill", "zoo", "--timeout=30", code=1)
     assert {row["name"]: row["state"] for row in zoo.status()["requests"]} == {"backup": "Done", "drill": "Waiting"}
@@ -111,8 +111,8 @@ def test_the_chart_backs_up_to_a_volume_and_a_file_is_restored(namespace, tmp_pa
         (pod,) = namespace.list("pods", "-l", "zkensemble.dev/agent=zoo-backup").values()
         assert AGENT["annotations"].items() <= pod["metadata"]["annotations"].items() and AGENT["env"][0] in pod["spec"]["containers"][0]["env"]
         assert all(pod["spec"][field] == AGENT[field] for field in ("affinity", "priorityClassName"))
-        assert "ensemble zoo, uid " in namespace.zk("backups")
-        assert "ensemble zoo, uid " in namespace.kubectl("exec", pod["metadata"]["name"], "--", "zk-operator", "drill", "--from", "/var/lib/zk-agent/volume/zk")
+        assert "/zoo, uid " in namespace.zk("backups")
+        assert "/zoo, uid " in namespace.kubectl("exec", pod["metadata"]["name"], "--", "zk-operator", "drill", "--from", "/var/lib/zk-agent/volume/zk")
         from_volume = ZkEnsemble(namespace, "from-volume", replicas=1, bootstrap={"backup": {"source": VOLUME | {"serverName": "zoo"}}}).apply()
         file, half = tmp_path / "my export", tmp_path / "half"
         namespace.zk("export", "zoo", file)

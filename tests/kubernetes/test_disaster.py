@@ -1,17 +1,17 @@
 """The procedures of docs/tasks/backup.md and restore.md, by the commands on those pages."""
 
 import re
+import subprocess
 from base64 import b64decode
 
 import pytest
-import yaml
 from kazoo.security import CREATOR_ALL_ACL
 from zkharness.clients import client
 from zkharness.kubernetes import Namespace, host_address, kubectl
 from zkharness.manual import block, commands
 from zkharness.operators import Operator
 from zkharness.reader import TIME, Reader
-from zkharness.resources import ZkEnsemble, merged
+from zkharness.resources import ZkEnsemble
 from zkharness.s3 import S3
 from zkharness.servers import wait_until
 
@@ -22,14 +22,14 @@ def application(namespace):
     return client(f"{namespace.service_address('zoo')}/apps/clickhouse", auth_data=[("digest", login)], default_acl=CREATOR_ALL_ACL)
 
 
-def add_bootstrap(reader):
-    """Adds the block of the page to the manifest that the reader has saved."""
-    file = reader.folder / "zoo-restore.yaml"
-    own = yaml.safe_load(file.read_text())
-    assert (set(own), set(own["metadata"])) == ({"apiVersion", "kind", "metadata", "spec"}, {"name", "namespace", "labels"})
-    addition = yaml.safe_load(reader.fill(block("tasks/restore.md", "Keep all other fields")))
-    addition["spec"]["bootstrap"]["backup"]["source"]["endpointURL"] = own["spec"]["backup"]["endpointURL"]
-    file.write_text(yaml.safe_dump(merged(own, addition)))
+def interrupt(reader, restore, zoo):
+    """Ends the command for a restore in place as soon as it has deleted the old resource."""
+    command = ["bash", "-c", f"exec {reader.fill(restore)}"]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, env=reader.environment, text=True) as process:
+        process.stdin.write("zoo\n")
+        process.stdin.flush()
+        wait_until(lambda: zoo.name not in zoo.namespace.list("zke"), 120, "the old resource is gone", pause_s=0.2)
+        process.kill()
 
 
 @pytest.mark.timeout(900)
@@ -53,8 +53,7 @@ def test_an_application_reads_its_nodes_after_its_namespace_was_deleted(crd, nam
                 zxid = zk.last_zxid
             kubectl("delete", "namespace", lost.name, timeout_s=240)
             reader.values["recovered"] = recovered.name
-            # This reader has lost the manifest too, and so starts from the example.
-            reader.run("cp examples/restore-same-name.yaml zoo.yaml")
+            (tmp_path / "zoo.yaml").unlink()
             assert re.search(r"restored: \d+ znodes at \w+, last write at ", reader.follow("tasks/restore.md", "After a disaster"))
             with application(recovered) as zk:
                 assert (zk.get("/tables/one")[0], zk.exists("/last")) == (b"kept", None)
@@ -83,25 +82,32 @@ def test_a_time_is_restored_under_the_old_name(operator, namespace, tmp_path, st
             reader.note_time()
             zk.delete("/precious")
         wait_until(lambda: zoo.status()["backup"]["lastRecoverabilityPoint"] >= reader.values[TIME], 120, "the time is copied", pause_s=1)
-        # A restore ends all sessions, so no member has to restart for their passwords.
-        reader.values["  bootstrap:"] = "  secretSessionPasswords: true\n  bootstrap:"
-        assert "restored: " in reader.follow("tasks/restore.md", "Restore into a second ensemble")
-        restored = ZkEnsemble(namespace, "restored")
+        reader.run("kubectl apply -f examples/restore.yaml")
+        restored = ZkEnsemble(namespace, "restored").wait_rolled_out()
         assert (restored.served_by("restored-0", "/precious"), restored.restarted()) == (b"here", [])
         restored.delete()
-        before = zoo.get()["spec"]
-        steps = commands("tasks/restore.md", "Restore in place")
-        edit = next(index for index, step in enumerate(steps) if "--dry-run" in step)
-        printed = reader.run("".join(steps[:edit]))
-        add_bootstrap(reader)
-        printed += reader.run("".join(steps[edit:]))
-        promised = re.search(r"a restore gives (\d+ znodes at \w+)", printed)[1]
-        assert f"restored: {promised}" in printed
-        assert (tmp_path / "before-restore.snapshot").exists()
-        after = zoo.get()["spec"]
-        assert after == before | {"bootstrap": after["bootstrap"], "secretSessionPasswords": True}
-        assert (after["auth"]["secretName"], after["replicas"], after["resources"]["limits"]["memory"]) == ("zoo-users", 3, "600Mi")
-        assert "super:" in reader.run("kubectl zk cli zoo -Dzookeeper.sasl.users=/etc/zookeeper-auth/jaas.conf -Dzookeeper.sasl.user=admin whoami")
+
+        before, ca = zoo.get(), zoo.status().get("caCertificate")
+        restore, aside = commands("tasks/restore.md", "Restore in place")
+        assert "the backups begin at" in namespace.zk("restore", "zoo", "--time", "2001-01-01T00:00:00Z", "--confirm", "zoo", code=1)
+        assert "nothing was changed" in namespace.zk("restore", "zoo", stdin="zo\n", code=1)
+        assert zoo.get()["metadata"]["uid"] == before["metadata"]["uid"]
+
+        interrupt(reader, restore, zoo)
+        assert re.search(r"zoo is restored, with \d+ znodes", reader.run(restore))
+        after = zoo.get()
+        assert after["spec"] == before["spec"] | {key: after["spec"][key] for key in ("bootstrap", "networkPolicy")}
+        assert (after["metadata"]["labels"], zoo.status().get("caCertificate")) == ({"team": "data"}, ca)
+        assert (after["spec"]["auth"]["secretName"], after["spec"]["replicas"], after["spec"]["resources"]["limits"]["memory"]) == ("zoo-users", 3, "600Mi")
+        assert "super:" in reader.run("kubectl zk cli zoo whoami")
         assert {zoo.served_by(pod, "/precious") for pod in zoo.pods()} == {b"here"}
         zoo.wait("BackupHealthy")
         story.reach("restore")
+
+        replaced = f"replaced-{before['metadata']['uid']}"
+        assert all(re.search(rf"{pod} +{replaced}", reader.run(aside)) for pod in zoo.pods())
+        # Neither the user's own manifest nor a restart restores again.
+        reader.run("kubectl zk cli zoo create /later; kubectl apply -f zoo.yaml")
+        namespace.delete_pods("-l", "app.kubernetes.io/name=zkensemble")
+        wait_until(lambda: namespace.kubectl("wait", "pod/zoo-0", "pod/zoo-1", "pod/zoo-2", "--for=condition=Ready", "--timeout=120s", timeout_s=130), 130, "all serve")
+        assert {zoo.served_by(pod, "/later") for pod in zoo.pods()} <= {b"", None}

@@ -28,7 +28,6 @@ STARTED_BY = {
     "backup.yaml": "test_disaster.py::test_a_time_is_restored_under_the_old_name",
     "migration.yaml": "test_migration.py::test_the_example_follows_the_old_ensemble",
     "production.yaml": "test_examples.py::test_production_is_spread_and_backed_up_and_serves_only_logins_over_tls",
-    "restore-same-name.yaml": "test_disaster.py::test_an_application_reads_its_nodes_after_its_namespace_was_deleted",
     "restore.yaml": "test_disaster.py::test_a_time_is_restored_under_the_old_name",
     "tls.yaml": "test_cert_manager.py::test_members_form_a_quorum_clients_verify_their_names_and_the_ensemble_grows",
 }

@@ -33,7 +33,7 @@ def test_a_reader_connects_an_application(reader, namespace):
     assert "/apps/clickhouse" in reader.follow("tasks/chroots.md", "Create a chroot")
     before = credentials(namespace)
     # The last command prints a time.
-    assert reader.follow("tasks/chroots.md", "Change the password").endswith("Z")
+    assert reader.follow("tasks/chroots.md", "Change the password").count("Z0 clients would be shut out") == 1
     assert credentials(namespace) != before
 
     (proxy,) = yaml.safe_load(block("tasks/proxy.md", "initContainers"))["initContainers"]

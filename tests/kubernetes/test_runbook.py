@@ -268,6 +268,7 @@ def a_disk_fills_and_a_backup_is_damaged(site):
         page.expect("EnsembleUnreachable", "networkpolicy", zoo.namespace.name)
         with client(zoo.address()):
             page.expect("OutstandingRequests", "zk top", "READS/S")
+            page.expect("SlowWrites", "zk top", "FSYNC")
         page.expect("HighFsyncTime", "get pods", site.nodes[0])
         page.expect("HighFsyncTime", "describe node", "keeper-0", NODE=site.nodes[0])
 

@@ -215,11 +215,41 @@ fn retention_keeps_the_backup_that_stands_in_for_a_damaged_one() {
     assert_eq!(run.status().damaged, [] as [String; 0]);
 }
 
+fn archive_of(run: &Run, uid: &str) -> Archive<Port, Port> {
+    let port = Port::new(&run.world, None);
+    Archive::new(port.clone(), port, "zoo", uid)
+}
+
+fn record_namespace(run: &Run, uid: &str, namespace: &str) {
+    at_once(archive_of(run, uid).record_origin(&json!({ "namespace": namespace }))).expect("the store works");
+}
+
+#[test]
+fn only_the_newest_origin_counts_and_a_damaged_one_hides_no_backup() {
+    let mut run = Run::scenario(None);
+    run.work(2);
+    ["first", "second", "second"].iter().for_each(|namespace| record_namespace(&run, "uid", namespace));
+    let listed = |run: &Run| at_once(crate::list(&archive_of(run, "uid"))).expect("a listing");
+
+    assert_eq!(run.objects("origin."), ["zoo/uid/origin.2.json"]);
+    assert_eq!(listed(&run).origin, Some(json!({ "namespace": "second" })));
+
+    run.world.lock().put("zoo/uid/origin.3.json", Bytes::from_static(br#"{"namespace":"third"}"#));
+    let listing = listed(&run);
+    assert!(listing.origin.is_none() && !listing.backups.is_empty(), "{listing:?}");
+    assert!(listing.foreign.concat().contains("origin.3.json: its checksum is wrong"), "{listing:?}");
+}
+
 #[test]
 fn backups_of_an_earlier_ensemble_go_only_on_request_and_when_they_have_expired() {
-    for (asked, minutes, days_ahead, stay) in
-        [(false, 2, 0, true), (true, 60, 0, true), (true, 60, 40, true), (true, 2, 0, false)]
-    {
+    for (asked, minutes, days_ahead, its_namespace, stay) in [
+        (false, 2, 0, None, true),
+        (true, 60, 0, None, true),
+        (true, 60, 40, None, true),
+        (true, 2, 0, None, false),
+        (true, 2, 0, Some("staging"), false),
+        (true, 2, 0, Some("production"), true),
+    ] {
         let mut run = Run::scenario(None);
         run.work(2);
         run.agents.clear();
@@ -237,6 +267,8 @@ fn backups_of_an_earlier_ensemble_go_only_on_request_and_when_they_have_expired(
                     .put(&format!("{}/{name}", folder.replace("/uid", "/old")), moved.unwrap_or(bytes));
             }
         }
+        record_namespace(&run, "uid", "staging");
+        its_namespace.inspect(|namespace| record_namespace(&run, "old", namespace));
         run.settings.retention =
             keep(minutes, 2).map(|retention| Retention { earlier_ensembles: asked, ..retention });
         run.start();

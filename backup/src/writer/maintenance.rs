@@ -498,7 +498,10 @@ impl<S: Store, M: Members, C: Clock> Writer<S, M, C> {
             let has_manifest = catalog.backups.iter().any(|backup| {
                 matches!(backup.description, FolderDescription::Current(_) | FolderDescription::Old(_))
             });
-            if has_manifest && retention.has_expired(&self.archive.catalog(), &catalog, horizon) {
+            if has_manifest
+                && retention.has_expired(&self.archive.catalog(), &catalog, horizon)
+                && self.archive.may_succeed(&other).await?
+            {
                 store.delete_folder(&other.root()).await?;
                 info!(uid, "expired backups of an earlier ensemble deleted");
             }

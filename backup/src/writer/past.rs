@@ -15,7 +15,7 @@ use crate::archive::{Archive, ScanDepth};
 use crate::catalog::{Backup, Catalog};
 use crate::ports::{BackupError, Clock, Members, Store};
 use crate::replay::{READ_AHEAD, ReplayTarget};
-use crate::restore::{OR_RESTORE_ALL, RestoreError, restore};
+use crate::restore::{OR_RESTORE_ALL, RestoreError, RestoredTree, restore};
 
 /// A smaller segment counts as so many bytes, because each segment costs a request.
 const SEGMENT_BYTES_MIN: u64 = 64 << 10;
@@ -71,13 +71,26 @@ impl<S: Store, M: Members, C: Clock> Writer<S, M, C> {
         target: ReplayTarget,
         read: impl FnOnce(&DataTree) -> T,
     ) -> Result<T, RestoreError> {
+        self.read_restored(&self.reader(), target, |restored| read(&restored.tree)).await
+    }
+
+    /// As [`Self::read_tree`], from any `archive`, such as that of an earlier ensemble.
+    ///
+    /// # Errors
+    /// As [`restore`].
+    pub async fn read_restored<T>(
+        &self,
+        archive: &Archive<S, C>,
+        target: ReplayTarget,
+        read: impl FnOnce(&RestoredTree) -> T,
+    ) -> Result<T, RestoreError> {
         let _tree_guard = self.tree_lock.lock().await;
-        let restored = restore(&self.reader(), target).await.map_err(|refusal| match refusal {
+        let restored = restore(archive, target).await.map_err(|refusal| match refusal {
             // The refusal advises to restore the latest state instead, which makes no sense for a query.
             RestoreError::Target(why) => RestoreError::Target(why.replace(OR_RESTORE_ALL, "")),
             other => other,
         })?;
-        Ok(read(&restored.tree))
+        Ok(read(&restored))
     }
 
     /// Passes the transactions of the newest segments to `take`, oldest first, until `take` breaks off. Those that two backups

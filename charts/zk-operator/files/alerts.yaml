@@ -23,7 +23,7 @@ groups:
         expr: |
           max by (namespace, ensemble, member, pod, reason) (member_problem == 1 or zk_ensemble_member_problem)
           or (
-            zkensemble:member_problem{reason!~"DiskFull|MemoryFull"}
+            zkensemble:member_problem{reason!~"DiskFull|MemoryFull|WritesSlow"}
             unless on (namespace, ensemble, member) (member_problem or zk_ensemble_member_up == 1)
             and on (namespace, ensemble, member) (
               zk_ensemble_member_up
@@ -229,6 +229,17 @@ groups:
           summary: A volume of ZooKeeper ensemble {{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.ensemble }} is nearly full or does not grow.
           description: On Kubernetes, kubectl zk status names the member and the cause. If the disk of the leader fills up, the leader refuses writes that add data.
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#diskpressure
+
+      # A member reports this after a minute of slow writes, so the alert fires after five.
+      - alert: SlowWrites
+        expr: max by (namespace, ensemble) (zkensemble:member_problem{reason="WritesSlow"})
+        for: 4m
+        labels:
+          severity: warning
+        annotations:
+          summary: Writes to ZooKeeper ensemble {{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.ensemble }} have been slow for five minutes.
+          description: At one member or more, half of the writes take 250 ms or longer. The command top names the cause.
+          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#slowwrites
 
       - alert: HighFsyncTime
         expr: rate(fsynctime_sum[5m]) / rate(fsynctime_count[5m]) > 100

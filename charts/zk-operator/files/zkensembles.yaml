@@ -983,6 +983,14 @@ spec:
                       state.
                     nullable: true
                     properties:
+                      replaces:
+                        description: |-
+                          `kubectl zk restore` sets this to the UID of the resource that a restore in place replaces. Each member then moves the data on
+                          its PVC into a directory of retained data, once for this value. It cannot be added to a resource that exists.
+                        maxLength: 63
+                        nullable: true
+                        pattern: ^[-0-9A-Za-z]+$
+                        type: string
                       source:
                         description: The backup destination to restore from, with its credentials.
                         properties:
@@ -1113,6 +1121,11 @@ spec:
                                   this field, the agent never asks a metadata service for credentials.
                                 type: boolean
                             type: object
+                          readOnly:
+                            description: |-
+                              Whether the restore writes nothing into the source, as for a clone. Otherwise it counts itself there, so that the clients of
+                              an earlier restore can connect to this one.
+                            type: boolean
                           s3Credentials:
                             description: Credentials for a `destinationPath` that begins with `s3://`.
                             nullable: true
@@ -1663,7 +1676,7 @@ spec:
                 - message: >-
                     a key may not be set (the page Server settings of the manual lists the allowed
                     keys)
-                  messageExpression: "self.map(key, !(key in ['4lw.commands.whitelist', 'DigestAuthenticationProvider.enabled', 'DigestAuthenticationProvider.superDigest', 'X509AuthenticationProvider.superUser', 'admin.rateLimiterIntervalInMS', 'admin.snapshot.enabled', 'allowSaslFailedClients', 'announceClientAddresses', 'audit.enable', 'autoSessionSecret', 'autopurge.purgeInterval', 'autopurge.snapRetainCount', 'clientPortListenBacklog', 'clientTcpKeepAlive', 'closeSessionTxn.enabled', 'cnxTimeout', 'commitLogCount', 'connectToLearnerMasterLimit', 'connection_throttle_decrease_ratio', 'connection_throttle_drop_decrease', 'connection_throttle_drop_increase', 'connection_throttle_fill_count', 'connection_throttle_fill_time', 'connection_throttle_freeze_time', 'connection_throttle_global_session_weight', 'connection_throttle_local_session_weight', 'connection_throttle_renew_session_weight', 'connection_throttle_tokens', 'connection_throttle_weight_enabled', 'digest.enabled', 'electionPortBindRetry', 'emulate353TTLNodes', 'enableEagerACLCheck', 'enforce.auth.enabled', 'enforce.auth.schemes', 'enforceChroots', 'enforceQuota', 'extendedTypesEnabled', 'fastleader.maxNotificationInterval', 'fastleader.minNotificationInterval', 'fsync.warningthresholdms', 'globalOutstandingLimit', 'holdConnections', 'initLimit', 'java.security.krb5.conf', 'jute.maxbuffer', 'jvm.pause.info-threshold.ms', 'jvm.pause.monitor', 'jvm.pause.sleep.time.ms', 'jvm.pause.warn-threshold.ms', 'keeper.extensions', 'kerberos.removeHostFromPrincipal', 'kerberos.removeRealmFromPrincipal', 'largeRequestMaxBytes', 'largeRequestThreshold', 'leader.maxConcurrentDiffSyncs', 'leader.maxConcurrentSnapSyncs', 'leader.maxTimeToWaitForEpoch', 'letAnySaslUserDoX', 'localSessionsEnabled', 'localSessionsUpgradingEnabled', 'maxClientCnxns', 'maxCnxns', 'maxSessionTimeout', 'memory.dataMaxBytes', 'memory.limitBytes', 'minSessionTimeout', 'netty.server.outstandingHandshake.limit', 'nio.sessionlessCnxnTimeout', 'preAllocSize', 'readonlymode.enabled', 'request_stale_latency_check', 'request_throttle_drop_stale', 'request_throttle_max_requests', 'security.auth_to_local', 'selfCheck.intervalMs', 'snapCount', 'snapSizeLimitInKb', 'snapshot.compression.method', 'snapshotSizeFactor', 'ssl.allowReverseDnsLookup', 'ssl.ciphersuites', 'ssl.clientHostnameVerification', 'ssl.crl', 'ssl.enabledProtocols', 'ssl.handshakeDetectionTimeoutMillis', 'ssl.hostnameVerification', 'ssl.ocsp', 'ssl.quorum.ciphersuites', 'ssl.quorum.crl', 'ssl.quorum.enabledProtocols', 'ssl.quorum.handshakeDetectionTimeoutMillis', 'ssl.quorum.ocsp', 'superUser', 'syncLimit', 'tcpKeepAlive', 'throttled_op_wait_time', 'tickTime', 'txnLogSizeLimitInKb', 'znode.container.checkIntervalMs', 'znode.container.maxNeverUsedIntervalMs', 'znode.container.maxPerMinute']), '%s may not be set: %s (the page Server settings of the manual lists the allowed keys)'.format([key, key.startsWith('zookeeper.') ? 'write it without the prefix zookeeper.' : key.startsWith('server.') || key.startsWith('group.') || key.startsWith('weight.') || key == 'dynamicConfigFile' || key == 'electionAlg' || key == 'observerMasterPort' || key == 'oraclePath' || key == 'peerType' || key == 'reconfigEnabled' || key == 'standaloneEnabled' || key == 'version' ? 'the operator chooses the members; use spec.replicas and spec.observers' : key == 'clientPort' || key == 'clientPortAddress' || key.startsWith('multiAddress.') || key == 'quorumListenOnAllIPs' || key == 'secureClientPort' || key == 'secureClientPortAddress' ? 'the operator chooses addresses and ports; use spec.service' : key == 'dataDir' || key == 'dataLogDir' || key.startsWith('datadir.') || key.startsWith('disk.') ? 'the operator manages the volumes; use spec.storage' : key.startsWith('admin.') || key.startsWith('IPAuthenticationProvider.') || key.startsWith('metricsProvider.') ? 'the operator and the probes depend on the admin port; for Prometheus use spec.metrics' : key.startsWith('ssl.') || key.startsWith('client.') || key == 'fips-mode' || key == 'portUnification' || key == 'sslQuorum' || key == 'sslQuorumReloadCertFiles' ? 'the operator sets up TLS; use spec.tls' : key.startsWith('authProvider.') || key.startsWith('sasl.') || key == 'ensembleAuthName' || key.startsWith('java.security.auth.') || key == 'sessionRequireClientSASLAuth' ? 'the operator sets up authentication; use spec.auth' : key == 'ensemble.id' ? 'the name and the namespace of the resource are the id' : key == 'keeper.availabilityZone' ? 'the operator tells each member the zone of its node' : key.startsWith('quorum.auth.') ? 'members authenticate each other by certificates; use spec.tls.quorum' : key == 'DigestAuthenticationProvider.superPasswordFile' || key.startsWith('SASLAuthenticationProvider.') ? 'the operator generates the password of an administrator' : key == 'data.unusable' || key == 'db.autocreate' || key == 'forceSync' || key == 'jute.maxbuffer.extrasize' || key.startsWith('serializeLastProcessedZxid.') || key == 'skipACL' || key == 'snapshot.trust.empty' ? 'it could lose data or turn its protection off' : key == 'DigestAuthenticationProvider.digestAlg' ? 'during a rolling restart, members would disagree about the credentials of clients' : key == 'com.sun.net.ssl.checkRevocation' ? 'set ssl.crl or ssl.quorum.crl' : key == 'sessionSecretFile' ? 'the operator introduces the secret in steps; use spec.secretSessionPasswords' : key == 'leaderServes' ? 'a leader that serves no clients is not ready, so the PodDisruptionBudget would block every node drain' : 'zk-server does not know it or does not need it']))[0]"
+                  messageExpression: "self.map(key, !(key in ['4lw.commands.whitelist', 'DigestAuthenticationProvider.enabled', 'DigestAuthenticationProvider.superDigest', 'X509AuthenticationProvider.superUser', 'admin.rateLimiterIntervalInMS', 'admin.snapshot.enabled', 'allowSaslFailedClients', 'announceClientAddresses', 'audit.enable', 'autoSessionSecret', 'autopurge.purgeInterval', 'autopurge.snapRetainCount', 'clientPortListenBacklog', 'clientTcpKeepAlive', 'closeSessionTxn.enabled', 'cnxTimeout', 'commitLogCount', 'connectToLearnerMasterLimit', 'connection_throttle_decrease_ratio', 'connection_throttle_drop_decrease', 'connection_throttle_drop_increase', 'connection_throttle_fill_count', 'connection_throttle_fill_time', 'connection_throttle_freeze_time', 'connection_throttle_global_session_weight', 'connection_throttle_local_session_weight', 'connection_throttle_renew_session_weight', 'connection_throttle_tokens', 'connection_throttle_weight_enabled', 'digest.enabled', 'electionPortBindRetry', 'emulate353TTLNodes', 'enableEagerACLCheck', 'enforce.auth.enabled', 'enforce.auth.schemes', 'enforceChroots', 'enforceQuota', 'extendedTypesEnabled', 'fastleader.maxNotificationInterval', 'fastleader.minNotificationInterval', 'fsync.warningthresholdms', 'globalOutstandingLimit', 'holdConnections', 'initLimit', 'java.security.krb5.conf', 'jute.maxbuffer', 'jvm.pause.info-threshold.ms', 'jvm.pause.monitor', 'jvm.pause.sleep.time.ms', 'jvm.pause.warn-threshold.ms', 'keeper.extensions', 'kerberos.removeHostFromPrincipal', 'kerberos.removeRealmFromPrincipal', 'largeRequestMaxBytes', 'largeRequestThreshold', 'leader.maxConcurrentDiffSyncs', 'leader.maxConcurrentSnapSyncs', 'leader.maxTimeToWaitForEpoch', 'letAnySaslUserDoX', 'localSessionsEnabled', 'localSessionsUpgradingEnabled', 'maxClientCnxns', 'maxCnxns', 'maxSessionTimeout', 'memory.dataMaxBytes', 'memory.limitBytes', 'minSessionTimeout', 'netty.server.outstandingHandshake.limit', 'nio.sessionlessCnxnTimeout', 'preAllocSize', 'readonlymode.enabled', 'request_stale_latency_check', 'request_throttle_drop_stale', 'request_throttle_max_requests', 'security.auth_to_local', 'selfCheck.intervalMs', 'snapCount', 'snapSizeLimitInKb', 'snapshot.compression.method', 'snapshotSizeFactor', 'ssl.allowReverseDnsLookup', 'ssl.ciphersuites', 'ssl.clientHostnameVerification', 'ssl.crl', 'ssl.enabledProtocols', 'ssl.handshakeDetectionTimeoutMillis', 'ssl.hostnameVerification', 'ssl.ocsp', 'ssl.quorum.ciphersuites', 'ssl.quorum.crl', 'ssl.quorum.enabledProtocols', 'ssl.quorum.handshakeDetectionTimeoutMillis', 'ssl.quorum.ocsp', 'superUser', 'syncLimit', 'tcpKeepAlive', 'throttled_op_wait_time', 'tickTime', 'txnLogSizeLimitInKb', 'znode.container.checkIntervalMs', 'znode.container.maxNeverUsedIntervalMs', 'znode.container.maxPerMinute']), '%s may not be set: %s (the page Server settings of the manual lists the allowed keys)'.format([key, key.startsWith('zookeeper.') ? 'write it without the prefix zookeeper.' : key.startsWith('server.') || key.startsWith('group.') || key.startsWith('weight.') || key == 'dynamicConfigFile' || key == 'electionAlg' || key == 'observerMasterPort' || key == 'oraclePath' || key == 'peerType' || key == 'reconfigEnabled' || key == 'standaloneEnabled' || key == 'version' ? 'the operator chooses the members; use spec.replicas and spec.observers' : key == 'clientPort' || key == 'clientPortAddress' || key.startsWith('multiAddress.') || key == 'quorumListenOnAllIPs' || key == 'secureClientPort' || key == 'secureClientPortAddress' ? 'the operator chooses addresses and ports; use spec.service' : key == 'dataDir' || key == 'dataLogDir' || key.startsWith('datadir.') || key.startsWith('disk.') ? 'the operator manages the volumes; use spec.storage' : key.startsWith('admin.') || key.startsWith('IPAuthenticationProvider.') || key.startsWith('metricsProvider.') ? 'the operator and the probes depend on the admin port; for Prometheus use spec.metrics' : key.startsWith('ssl.') || key.startsWith('client.') || key == 'fips-mode' || key == 'portUnification' || key == 'sslQuorum' || key == 'sslQuorumReloadCertFiles' ? 'the operator sets up TLS; use spec.tls' : key.startsWith('authProvider.') || key.startsWith('sasl.') || key == 'ensembleAuthName' || key.startsWith('java.security.auth.') || key == 'sessionRequireClientSASLAuth' ? 'the operator sets up authentication; use spec.auth' : key == 'ensemble.id' ? 'the name and the namespace of the resource are the id' : key == 'data.restoreId' ? 'use `kubectl zk restore`' : key == 'keeper.availabilityZone' ? 'the operator tells each member the zone of its node' : key.startsWith('quorum.auth.') ? 'members authenticate each other by certificates; use spec.tls.quorum' : key == 'DigestAuthenticationProvider.superPasswordFile' || key.startsWith('SASLAuthenticationProvider.') ? 'the operator generates the password of an administrator' : key == 'data.unusable' || key == 'db.autocreate' || key == 'forceSync' || key == 'jute.maxbuffer.extrasize' || key.startsWith('serializeLastProcessedZxid.') || key == 'skipACL' || key == 'snapshot.trust.empty' ? 'it could lose data or turn its protection off' : key == 'DigestAuthenticationProvider.digestAlg' ? 'during a rolling restart, members would disagree about the credentials of clients' : key == 'com.sun.net.ssl.checkRevocation' ? 'set ssl.crl or ssl.quorum.crl' : key == 'sessionSecretFile' ? 'the operator introduces the secret in steps; use spec.secretSessionPasswords' : key == 'leaderServes' ? 'a leader that serves no clients is not ready, so the PodDisruptionBudget would block every node drain' : 'zk-server does not know it or does not need it']))[0]"
                   rule: >-
                     self.all(key, key in ['4lw.commands.whitelist',
                     'DigestAuthenticationProvider.enabled', 'DigestAuthenticationProvider.superDigest',
@@ -4734,6 +4747,45 @@ spec:
                 items:
                   description: Another namespace whose ZkNodes may use the ensemble.
                   properties:
+                    limits:
+                      description: |-
+                        Limits for the connections of all ZkNodes of this entry together. Each member applies them on its own. A ZkNode's own limits
+                        can only be stricter.
+                      nullable: true
+                      properties:
+                        bytesPerSecond:
+                          description: |-
+                            How many bytes of requests, replies and watch events the application may exchange with one member in a second. Further
+                            requests wait.
+                          format: int64
+                          minimum: 1.0
+                          nullable: true
+                          type: integer
+                        requestsPerSecond:
+                          description: >-
+                            How many requests the application may send to one member in a second. A multi
+                            counts as one. Further requests wait.
+                          format: int64
+                          minimum: 1.0
+                          nullable: true
+                          type: integer
+                        sessions:
+                          description: |-
+                            How many sessions of the application may be connected to one member. The member closes the connection of any further
+                            session.
+                          format: int64
+                          minimum: 1.0
+                          nullable: true
+                          type: integer
+                        watches:
+                          description: >-
+                            How many watches the application may have at one member. A request for another
+                            one fails with `QuotaExceeded`.
+                          format: int64
+                          minimum: 1.0
+                          nullable: true
+                          type: integer
+                      type: object
                     namespace:
                       description: >-
                         The namespace whose ZkNodes may use this ensemble. The NetworkPolicy admits its
@@ -4748,6 +4800,25 @@ spec:
                       maxLength: 255
                       pattern: ^(/|(/[^/, ]+)+)$
                       type: string
+                    quota:
+                      description: |-
+                        How much data all chroots of this entry may hold together, including those whose ZkNode is deleted. A write beyond that
+                        fails with `QuotaExceeded`. This needs no `enforceQuota`.
+                      nullable: true
+                      properties:
+                        byteHardLimit:
+                          description: The most bytes of data in these znodes.
+                          format: int64
+                          minimum: 0.0
+                          nullable: true
+                          type: integer
+                        countHardLimit:
+                          description: The most znodes in the tenant's chroots, including the chroots themselves.
+                          format: int64
+                          minimum: 1.0
+                          nullable: true
+                          type: integer
+                      type: object
                   required:
                   - namespace
                   - path
@@ -5362,6 +5433,13 @@ spec:
                         it knows that.
                       nullable: true
                       type: string
+                    connections:
+                      description: |-
+                        The member's client connections that have a session. Neither this figure nor the two times cause a write of the status, so
+                        in an idle ensemble they can be three minutes old.
+                      format: int64
+                      nullable: true
+                      type: integer
                     disk:
                       description: >-
                         How full the member's volume is, in percent. While the member does not answer,
@@ -5403,6 +5481,11 @@ spec:
                           format: int64
                           type: integer
                       type: object
+                    fsyncMs:
+                      description: The same for an fsync of its transaction log.
+                      format: int64
+                      nullable: true
+                      type: integer
                     id:
                       default: 0
                       description: The member's id, as in `myid`.
@@ -5482,6 +5565,13 @@ spec:
                       default: false
                       description: Whether the member is a voter. Otherwise it does not vote.
                       type: boolean
+                    writeLatencyMs:
+                      description: >-
+                        The median time in which the member answered a write, in milliseconds, over the
+                        last 30 seconds. Absent without writes.
+                      format: int64
+                      nullable: true
+                      type: integer
                     zxid:
                       description: The last zxid in the member's transaction log.
                       nullable: true
@@ -5956,6 +6046,9 @@ spec:
           rule: >-
             (has(self.spec.bootstrap) && has(self.spec.bootstrap.ensemble)) ==
             (has(oldSelf.spec.bootstrap) && has(oldSelf.spec.bootstrap.ensemble))
+        - fieldPath: .spec.bootstrap.backup.replaces
+          message: "cannot be added or changed: members would give up their data. Use `kubectl zk restore`"
+          rule: "!has(self.spec.bootstrap) || !has(self.spec.bootstrap.backup) || !has(self.spec.bootstrap.backup.replaces) || has(oldSelf.spec.bootstrap) && has(oldSelf.spec.bootstrap.backup) && has(oldSelf.spec.bootstrap.backup.replaces) && self.spec.bootstrap.backup.replaces == oldSelf.spec.bootstrap.backup.replaces"
         - fieldPath: .spec.bootstrap.volumes.name
           message: "must differ from the name of this ensemble, whose members would write to the old PVCs: rename the ensemble"
           rule: "!has(self.spec.bootstrap) || !has(self.spec.bootstrap.volumes) || self.spec.bootstrap.volumes.name != self.metadata.name"

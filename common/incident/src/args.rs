@@ -43,15 +43,15 @@ pub enum Incident<T: Args> {
     },
     /// Show which clients, identities and paths cause the load.
     ///
-    /// It also shows whether each client uses TLS, and how it has authenticated. In a terminal, the command repeats its
-    /// measurement until you press Ctrl-C.
+    /// It begins with each member's recent write latency, fsync time and connections. It also shows whether each client uses TLS,
+    /// and how it has authenticated. In a terminal, the command repeats its measurement until you press Ctrl-C.
     Top {
         #[command(flatten)]
         target: T,
         #[command(flatten)]
         args: TopArgs,
     },
-    /// Show how much each application uses of the limits that its ZkNode sets.
+    /// Show how much each tenant and each application uses of its quota and its limits.
     Limits {
         #[command(flatten)]
         target: T,
@@ -84,18 +84,17 @@ pub enum Incident<T: Args> {
         #[arg(short, long)]
         stat: bool,
     },
-    /// Restore the znodes that were deleted from a subtree after a given time.
+    /// Restore the znodes that were deleted from a subtree after a given time, or put the whole subtree back to that time.
     ///
-    /// Without --apply, it only shows what it would do. It never changes the data or the ACL of a node that exists, so you
-    /// can repeat it. `history` names the zxid before a deletion.
+    /// Without --apply, it only shows what it would do. Without --replace, it never changes the data or the ACL of a node that
+    /// exists. You can repeat the command after an interruption. `history` names the zxid before a deletion.
     Undelete {
         #[command(flatten)]
         target: T,
         #[command(flatten)]
         args: PastArgs,
-        /// Create the nodes.
-        #[arg(long)]
-        apply: bool,
+        #[command(flatten)]
+        how: UndeleteArgs,
     },
     /// Close connections at the members that have too many, so that their clients connect elsewhere.
     ///
@@ -218,8 +217,8 @@ pub struct TopArgs {
     /// End after one measurement. Without a terminal, the command always does so.
     #[arg(long)]
     pub(crate) once: bool,
-    /// List all clients that you would shut out by requiring TLS or authentication, also idle ones, and end. The exit code is 0
-    /// only if the command could check all members and found no such client.
+    /// List all clients that you would shut out by requiring TLS or authentication, or that still have the previous password
+    /// of a ZkNode, also idle ones, and end. The exit code is 0 only if the command could check all members and found no such client.
     #[arg(long, value_enum, value_delimiter = ',', value_name = "WHAT", conflicts_with_all = ["by", "limit"])]
     pub(crate) lacking: Vec<Requirement>,
     /// With --lacking auth, the methods that count beside SASL, as in spec.auth.alsoAccept. On Kubernetes, the default is what the
@@ -240,6 +239,7 @@ pub struct TopArgs {
 pub(crate) enum Requirement {
     Tls,
     Auth,
+    NewPassword,
 }
 
 /// The values of `spec.auth.alsoAccept`.
@@ -288,6 +288,21 @@ pub struct PastArgs {
     /// 2027-01-31T13:00:30Z. A time without a zone is in the time zone of this machine.
     #[arg(long, value_name = "WHEN", allow_hyphen_values = true)]
     pub(crate) at: Moment,
+}
+
+/// What `undelete` does.
+#[derive(Debug, Args)]
+pub struct UndeleteArgs {
+    /// Also delete the nodes that were created since, and give the others their earlier data and ACL. The subtree must be a
+    /// chroot, or lie in one.
+    #[arg(long)]
+    pub(crate) replace: bool,
+    /// With --replace, accept a subtree of an application that has no ZkNode, although others have one.
+    #[arg(long, requires = "replace")]
+    pub(crate) outside_chroots: bool,
+    /// Change the nodes.
+    #[arg(long)]
+    pub(crate) apply: bool,
 }
 
 /// Arguments of `rebalance`.

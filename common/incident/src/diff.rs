@@ -14,7 +14,8 @@ use zk_member_api::insight::{InsightJob, NODES_MAX, NodeSums, Reply, Scan, ScanA
 use crate::args::DiffArgs;
 use crate::difference::{Difference, NodeCopy, has_stayed, is_behind};
 use crate::ensemble::Member;
-use crate::query::{MemberQuery, failure, why};
+use crate::ensemble::why;
+use crate::query::{MemberQuery, failure};
 use crate::show::{self, CommandReport};
 
 /// How long one command waits in all for members that are behind, and the pause between two polls of them.

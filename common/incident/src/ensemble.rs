@@ -1,5 +1,6 @@
 //! What a program tells the commands about an ensemble, and how they ask one member.
 
+use std::hash::{BuildHasher as _, RandomState};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -44,7 +45,12 @@ impl Member {
         let limit = match question {
             Question::State | Question::Sessions(_) | Question::Shed { .. } => QUICK,
             Question::Load { millis } => QUICK + Duration::from_millis(*millis),
-            Question::PutBack(_) | Question::Job { .. } | Question::Page { .. } => PATIENT,
+            Question::PutBack(_)
+            | Question::Overwrite(_)
+            | Question::Prune(_)
+            | Question::LargestSubtree
+            | Question::Job { .. }
+            | Question::Page { .. } => PATIENT,
         };
         let exchange = async {
             let answer = (self.line)(serde_json::to_vec(question)?.into()).await?;
@@ -57,6 +63,16 @@ impl Member {
             }
             Err(_) => Err(Unanswered::NotHere(format!("no answer within {} s", limit.as_secs()))),
         }
+    }
+
+    /// The result of a job that has no pages.
+    ///
+    /// # Errors
+    /// Why it has none.
+    pub async fn result_of<T: DeserializeOwned>(&self, job: &InsightJob) -> anyhow::Result<T> {
+        let result = self.job(new_ticket(), job).await;
+        show::progress("");
+        result.map_err(|unanswered| anyhow::anyhow!(why(unanswered)))
     }
 
     /// Waits for the end of a job, with a line of progress.
@@ -122,4 +138,16 @@ impl Ensemble {
             self.arguments.iter().map(String::as_str).chain(rest.iter().copied()).map(quoted).collect();
         format!("{} {name} {}", self.program, words.join(" "))
     }
+}
+
+pub(crate) fn new_ticket() -> u64 {
+    RandomState::new().hash_one(0)
+}
+
+pub(crate) fn why(unanswered: Unanswered) -> String {
+    let (Unanswered::Working(why)
+    | Unanswered::NotHere(why)
+    | Unanswered::NotKept(why)
+    | Unanswered::Refused(why)) = unanswered;
+    why
 }

@@ -1,4 +1,5 @@
-//! `top --lacking`: the clients that an ensemble would shut out if it required TLS or authentication.
+//! `top --lacking`: the clients that an ensemble would shut out if it required TLS or authentication, or when a previous password
+//! expires.
 //!
 //! The list has each connection that was open during the measurement, and no limit. The command succeeds only if the list is
 //! empty and covers all members, so that a script cannot take a gap for an all-clear.
@@ -37,6 +38,11 @@ fn unmet(protection: &Protection, args: &TopArgs, query: &MemberQuery<'_>) -> Ve
     }
     if args.lacking.contains(&Requirement::Auth) && !protection.auth.iter().any(is_accepted) {
         unmet.push("auth");
+    }
+    if args.lacking.contains(&Requirement::NewPassword)
+        && protection.zk_nodes.iter().any(|login| login.is_previous)
+    {
+        unmet.push("new-password");
     }
     unmet
 }

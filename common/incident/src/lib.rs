@@ -9,6 +9,8 @@ mod election;
 mod ensemble;
 mod history;
 mod lacking;
+mod latency;
+mod limits;
 mod locks;
 mod moment;
 mod past;
@@ -19,6 +21,7 @@ mod session;
 mod show;
 mod timeline;
 mod top;
+mod undelete;
 
 pub use args::{AlsoAccept, Incident};
 pub use ensemble::{Ensemble, KeptElection, Member};
@@ -47,11 +50,11 @@ impl<T: clap::Args> Incident<T> {
             Self::Du { args, .. } => du::run(&query, args).await,
             Self::Top { args, .. } if !args.lacking.is_empty() => lacking::run(&query, args).await,
             Self::Top { args, .. } => return top::run(query, args, as_json).await.map(|()| true),
-            Self::Limits { .. } => top::limits(&query).await,
+            Self::Limits { .. } => limits::run(&query).await,
             Self::Locks { path, .. } => locks::run(&query, path).await,
             Self::History { args, .. } => history::run(&query, args).await,
             Self::Get { args, stat, .. } => past::get(&query, args, *stat).await,
-            Self::Undelete { args, apply, .. } => past::undelete(&query, args, *apply).await,
+            Self::Undelete { args, how, .. } => undelete::run(&query, args, how).await,
             Self::Rebalance { args, .. } => rebalance::run(&query, args).await,
         };
         show::progress("");

@@ -1,7 +1,6 @@
 //! The members that answer, and the questions to all of them or to the first that can answer.
 
 use std::cell::RefCell;
-use std::hash::{BuildHasher as _, RandomState};
 
 use anyhow::{anyhow, bail};
 use futures::future::join_all;
@@ -10,7 +9,7 @@ use zk_member_api::Role;
 use zk_member_api::elections::{Election, elections};
 use zk_member_api::insight::{InsightJob, PublicState, Question, Unanswered};
 
-use crate::ensemble::{Ensemble, Member};
+use crate::ensemble::{Ensemble, Member, new_ticket, why};
 use crate::show::{self, now_ms};
 
 /// A clock that differs from that of this machine by more is worth a warning.
@@ -44,14 +43,6 @@ pub(crate) struct MemberQuery<'a> {
     /// In the order of their ids.
     pub(crate) states: Vec<TimedAnswer<'a, PublicState>>,
     warnings: RefCell<Vec<String>>,
-}
-
-pub(crate) fn why(unanswered: Unanswered) -> String {
-    let (Unanswered::Working(why)
-    | Unanswered::NotHere(why)
-    | Unanswered::NotKept(why)
-    | Unanswered::Refused(why)) = unanswered;
-    why
 }
 
 /// The error after all members have failed. `reasons` has the name of each. Neighbours with one reason share it.
@@ -174,7 +165,7 @@ impl<'a> MemberQuery<'a> {
         sources: impl IntoIterator<Item = (&'a Member, String)>,
         job: &InsightJob,
     ) -> anyhow::Result<FinishedJob<'a, T>> {
-        let (ticket, mut reasons) = (RandomState::new().hash_one(0), Vec::new());
+        let (ticket, mut reasons) = (new_ticket(), Vec::new());
         for (source, name) in sources {
             match source.job(ticket, job).await {
                 Ok(value) => {

@@ -9,7 +9,8 @@ use zk_member_api::Role;
 use zk_member_api::insight::{PublicState, Question};
 
 use crate::args::RebalanceArgs;
-use crate::query::{MemberQuery, TimedAnswer, why};
+use crate::ensemble::why;
+use crate::query::{MemberQuery, TimedAnswer};
 use crate::show::{self, CommandReport};
 
 /// A client chooses its next member at random, so one round does not reach the target.

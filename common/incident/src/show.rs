@@ -5,7 +5,7 @@ use std::io::{IsTerminal as _, Write as _, stderr, stdout};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use serde_json::{Value, json};
-use zk_member_api::insight::{AuthMethod, Client, Protection};
+use zk_member_api::insight::{AuthMethod, Client, Protection, ZkNodeLogin};
 use zk_text::{Json, Lines, Plain, table};
 
 /// Moves the cursor to the start of its line, and clears that.
@@ -78,10 +78,16 @@ pub(crate) fn client(client: &Client) -> String {
 
 /// The cells of the columns `TLS` and `AUTH`.
 pub(crate) fn protection(protection: Option<&Protection>) -> [String; 2] {
-    let Some(Protection { tls, auth }) = protection else { return ["unknown"; 2].map(str::to_owned) };
+    let Some(Protection { tls, auth, zk_nodes }) = protection else {
+        return ["unknown"; 2].map(str::to_owned);
+    };
+    let login = |login: &ZkNodeLogin| {
+        format!(" {}{}", login.name, if login.is_previous { " (previous password)" } else { "" })
+    };
+    let zk_nodes = format!("ZkNode{}", zk_nodes.iter().map(login).collect::<String>());
     let name = |method: &AuthMethod| match method {
         AuthMethod::Sasl => "SASL",
-        AuthMethod::ZkNode => "ZkNode",
+        AuthMethod::ZkNode => &zk_nodes,
         AuthMethod::Certificate => "Certificate",
         AuthMethod::Administrator => "administrator",
         AuthMethod::Unverified => "unverified",
@@ -131,6 +137,17 @@ impl CommandReport {
         rows: impl IntoIterator<Item = [String; N]>,
     ) {
         self.text.extend(table::aligned([headings.map(str::to_owned)].into_iter().chain(rows)).bytes());
+    }
+
+    /// Appends the text of `next`, after an empty line, and its JSON fields.
+    pub(crate) fn append(&mut self, next: Self) {
+        if !self.text.is_empty() && !next.text.is_empty() {
+            self.text.push(b'\n');
+        }
+        self.text.extend(next.text);
+        if let (Some(fields), Value::Object(more)) = (self.json.as_object_mut(), next.json) {
+            fields.extend(more);
+        }
     }
 
     /// The data of a node. A file or another program gets exactly its bytes.

@@ -1,4 +1,4 @@
-//! `top` and `limits`.
+//! `top`.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -6,15 +6,15 @@ use std::io::{IsTerminal as _, Write as _};
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use zk_member_api::insight::{Client, Load, Protection, Question, RequestCounts, TenantLoad};
+use zk_member_api::insight::{Client, Load, Protection, Question, RequestCounts};
 
 use crate::args::{By, TopArgs};
+use crate::latency;
 use crate::query::{MemberQuery, TimedAnswer};
 use crate::show::{self, CommandReport};
 
 /// Moves the cursor to the start, and clears the screen.
 const CLEAR: &[u8] = b"\x1b[H\x1b[J";
-const LIMITS_MS: u64 = 2000;
 
 /// The figures of one row, for each second.
 #[derive(Default)]
@@ -35,7 +35,7 @@ impl TopRow {
 /// Clients with one address and identity get separate rows if their protection differs.
 type RowKey = (Client, Option<Protection>);
 
-const fn rate(count: u64, load: &Load) -> u64 {
+pub(crate) const fn rate(count: u64, load: &Load) -> u64 {
     count.saturating_mul(1000).div_ceil(if load.millis == 0 { 1 } else { load.millis })
 }
 
@@ -135,8 +135,15 @@ pub(crate) async fn run(mut query: MemberQuery<'_>, args: &TopArgs, as_json: boo
             std::io::stdout().write_all(CLEAR).and_then(|()| std::io::stdout().flush())?;
         }
         match loads {
-            Ok(loads) if args.by == By::Path => paths(&loads, args.limit).print(&query.warnings(), as_json),
-            Ok(loads) => clients(&loads, args).print(&query.warnings(), as_json),
+            Ok(loads) => {
+                let mut report = latency::report(&query);
+                report.append(if args.by == By::Path {
+                    paths(&loads, args.limit)
+                } else {
+                    clients(&loads, args)
+                });
+                report.print(&query.warnings(), as_json);
+            }
             Err(error) => {
                 CommandReport::new(Value::Null).print(&query.warnings(), false);
                 anyhow::ensure!(is_live, error);
@@ -150,45 +157,4 @@ pub(crate) async fn run(mut query: MemberQuery<'_>, args: &TopArgs, as_json: boo
         // A member may have come back.
         query = MemberQuery::of(query.ensemble).await;
     }
-}
-
-/// One row for each application and member, because each member has the whole limit.
-pub(crate) async fn limits(query: &MemberQuery<'_>) -> anyhow::Result<CommandReport> {
-    show::progress("measuring");
-    let loads = query.ask_all::<Load>(&Question::Load { millis: LIMITS_MS }).await?;
-    let mut rows: Vec<_> = loads
-        .iter()
-        .flat_map(|answer| answer.value.tenants.iter().map(move |tenant| (tenant, answer)))
-        .collect();
-    rows.sort_by_key(|(tenant, answer)| (&tenant.path, answer.id));
-    let delayed = |tenant: &TenantLoad| tenant.delayed.saturating_mul(100) / tenant.requests.max(1);
-    let item = |(tenant, answer): &(&TenantLoad, &TimedAnswer<'_, Load>)| {
-        let (requests, bytes) = (rate(tenant.requests, &answer.value), rate(tenant.bytes, &answer.value));
-        let used = json!({ "requests_per_second": requests, "bytes_per_second": bytes, "watches": tenant.watches, "sessions": tenant.sessions });
-        json!({ "path": tenant.path, "member": query.name(answer.id), "limits": tenant.limits, "used": used, "delayed_percent": delayed(tenant) })
-    };
-    let mut report = CommandReport::new(json!({ "applications": rows.iter().map(item).collect::<Vec<_>>() }));
-    let of = |used: u64, limit: Option<u64>, shown: fn(u64) -> String| {
-        limit.map_or_else(|| shown(used), |limit| format!("{} of {}", shown(used), shown(limit)))
-    };
-    let cells = |(tenant, answer): &(&TenantLoad, &TimedAnswer<'_, Load>)| {
-        [
-            tenant.path.clone(),
-            query.name(answer.id),
-            of(rate(tenant.requests, &answer.value), tenant.limits.requests_per_second, show::count),
-            of(rate(tenant.bytes, &answer.value), tenant.limits.bytes_per_second, show::bytes),
-            of(tenant.watches, tenant.limits.watches, show::count),
-            of(tenant.sessions, tenant.limits.sessions, show::count),
-            format!("{} %", delayed(tenant)),
-        ]
-    };
-    if rows.is_empty() {
-        report.line("no application has limits: set spec.limits of its ZkNode");
-    } else {
-        report.table(
-            ["CHROOT", "MEMBER", "REQUESTS/S", "BYTES/S", "WATCHES", "SESSIONS", "DELAYED"],
-            rows.iter().map(cells),
-        );
-    }
-    Ok(report)
 }

@@ -1,4 +1,5 @@
-//! The requests to `/operator/chroot`, which manage the subtree of one application, and the answer of `/operator/chroots`.
+//! The requests to `/operator/chroot`, which manage the subtree of one application, the answer of `/operator/chroots`, and the
+//! body of `/operator/shares`.
 
 use std::collections::BTreeMap;
 
@@ -100,6 +101,17 @@ pub struct ApplicationLimits {
     pub bytes_per_second: Option<u64>,
     pub watches: Option<u64>,
     pub sessions: Option<u64>,
+}
+
+/// An entry of `spec.tenants` that has a quota or limits. `PUT /operator/shares` takes the list of all.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Share {
+    pub namespace: String,
+    pub path: String,
+    pub nodes_max: Option<u64>,
+    pub bytes_max: Option<u64>,
+    pub limits: ApplicationLimits,
 }
 
 /// The resource that a request is for.

@@ -67,7 +67,7 @@ impl<Id> ServerStatus<Id> {
     /// The problems that a member knows by itself, by their reasons in the operator's status, and whether it has each. The server
     /// and the operator both export them for the alerts. One cause gives one problem, besides `NoLeader`.
     #[must_use]
-    pub fn problems(&self) -> [(&'static str, bool); 10] {
+    pub fn problems(&self) -> [(&'static str, bool); 11] {
         let has_failed = self.resync.as_ref().is_some_and(|resync| resync.phase == ResyncPhase::Failed);
         // Once a resync has begun, the fault that caused it no longer counts.
         let awaits_repair = !self.resyncing() && !has_failed;
@@ -86,6 +86,7 @@ impl<Id> ServerStatus<Id> {
             ("DiskPressure", self.disk_pressure()),
             ("DiskFull", self.leads_with_full_disk()),
             ("MemoryFull", self.leads() && self.memory.full),
+            ("WritesSlow", self.latency.as_ref().is_some_and(|latency| latency.is_slow)),
         ]
     }
 

@@ -10,6 +10,7 @@ mod chroot;
 pub mod elections;
 mod health;
 pub mod insight;
+pub mod latency;
 mod member_data;
 mod reconfig;
 mod reload;
@@ -25,7 +26,7 @@ mod zxid;
 pub use action::{AdminAction, DrainReport};
 pub use chroot::{
     AclEntry, ApplicationLimits, Chroot, ChrootAnswer, ChrootRecord, ChrootRequest, ChrootState, Claimant,
-    HeldPath, Holder, PREVIOUS_PASSWORD_SECONDS, PasswordState, Reclaim,
+    HeldPath, Holder, PREVIOUS_PASSWORD_SECONDS, PasswordState, Reclaim, Share,
 };
 pub use member_data::MemberData;
 pub use reconfig::{ListItem, TextOrList, Version};

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::elections::Absence;
+use crate::latency::Latency;
 use crate::reload::ReloadStatus;
 use crate::states::{DiskState, FaultKind, ResyncPhase, Role};
 use crate::zxid::Zxid;
@@ -146,6 +147,12 @@ pub struct ServerStatus<Id = i64> {
     /// Whether its tree has records of chroots, which `/operator/chroots` lists.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_chroots: bool,
+    /// Whether its tree has the shares of tenants.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_shares: bool,
+    /// How long its writes have recently taken, and what may explain that. None for a server of 0.4.0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub latency: Option<Latency>,
     /// Client connections.
     pub connections: u64,
     /// Client requests in progress.

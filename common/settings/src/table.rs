@@ -134,6 +134,8 @@ pub(crate) const TABLE: &[(Topic, &[Key])] = &[
         hours("autopurge.purgeInterval", ANY, INT).or("0").parsed().reloads("the next purge. If the change turns purging on, a purge begins at once").spec(Within(0, 8760)),
         at_least("autopurge.snapRetainCount", 3, INT).or("3").parsed().reloads("the next purge").spec(Within(3, 10_000)),
         flag("closeSessionTxn.enabled").or("true").spec(Plain),
+        text("data.restoreId")
+            .own("The operator sets it for a [restore in place](../tasks/restore.md#restore-in-place). At its first start with this value, the member moves its files into the [retained data](data-directory.md#retained-data) `replaced-VALUE`, and begins without data"),
         one_of("data.unusable", &["resync", "wait", "exit"]).or("resync")
             .own("What a member does if its data is unusable, or belongs to another member. With `resync`, it [repairs corrupt files](../concepts/corruption-and-repair.md#corrupt-files) from the other members, and exits for other causes. With `wait`, which the operator sets, it stays out of the ensemble until it is told to resync, and gives the reason in `/commands/member`. With `exit`, it exits with code 3"),
         text("dataDir").or_computed("required").parsed(),

@@ -22,6 +22,8 @@ pub struct LearnerStatus {
     pub synced: bool,
     /// Last proposal it acknowledged (voters) or was sent (observers).
     pub last_zxid: Zxid,
+    /// How long a recent PING took to be answered.
+    pub round_trip_ms: Option<u64>,
 }
 
 /// When sessions expire unless they are heard from.

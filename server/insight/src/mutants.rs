@@ -11,4 +11,10 @@ zk_mutants::for_tests! {
     CounterIsLost,
     /// A counter is raised after the batch that creates its directory.
     CounterComesLate,
+    /// A page also deletes the nodes of the pages after it.
+    PruneIgnoresPageEnd,
+    /// A node of a session is deleted.
+    PruneDeletesEphemerals,
+    /// A node gets its earlier data, and keeps its later ACL.
+    AclIsNotPutBack,
 }

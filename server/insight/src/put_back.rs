@@ -1,12 +1,12 @@
-//! The writes that bring nodes back. They only create nodes and raise counters, so they overwrite nothing and can be
-//! repeated.
+//! The writes that bring nodes back. They create nodes and raise counters, and change [existing](Existing) ones only on request.
+//! They can be repeated.
 
 use std::collections::BTreeMap;
 use std::iter::successors;
 
 use zk_core::pipeline::auth::id;
 use zk_core::pipeline::counter;
-use zk_core::tree::{DataTree, EphemeralType, Node};
+use zk_core::tree::{DataTree, EphemeralType, Node, chroot_record};
 use zk_core::znode::path::{is_under, parent, top, validate_path};
 use zk_jute::OpCode;
 use zk_jute::records::Acl;
@@ -17,15 +17,23 @@ use crate::locks::sequence;
 use crate::mutants::Mutant;
 
 /// Nodes in one multi.
-const BATCH_NODES: usize = 1000;
+pub(crate) const BATCH_NODES: usize = 1000;
 /// Bytes of one part of a multi besides its path, data and ACL.
-const PART: usize = 64;
+pub(crate) const PART: usize = 64;
 
-/// The multis for one page, in order.
+/// What happens to a node that exists, and has other data or another ACL than then.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Existing {
+    Keep,
+    /// The ACL of a chroot stays, because its `ZkNode` decides that. A node of a session stays as it is.
+    Overwrite,
+}
+
+/// The writes for one page, in order.
 #[derive(Debug, Default)]
 pub struct Plan {
-    /// Each with what it changes.
-    pub multis: Vec<(Request, PutBack)>,
+    /// Each batch is a multi, and a `setACL` for each node that needs one, because a multi cannot hold those.
+    pub batches: Vec<(Vec<Request>, PutBack)>,
     /// The nodes that stay as they are.
     pub untouched: PutBack,
 }
@@ -42,7 +50,8 @@ struct Counter {
 /// number that an old node had.
 #[derive(Default)]
 struct Batch<'a> {
-    creates: Vec<Request>,
+    parts: Vec<Request>,
+    acls: Vec<Request>,
     counters: BTreeMap<&'a str, Counter>,
     bytes: usize,
     counts: PutBack,
@@ -63,43 +72,91 @@ impl<'a> Batch<'a> {
             Lifetime::Ttl(ms) => (OpCode::CreateTtl, 5, ms),
         };
         let (path, data) = (node.path.as_str().into(), node.data.as_ref().map(|data| data.0.clone().into()));
-        self.creates.push(Request::Create(CreateRequest {
-            op,
-            path,
-            data,
-            acl: Some(acl(node)),
-            flags,
-            ttl,
-        }));
+        self.parts.push(Request::Create(CreateRequest { op, path, data, acl: Some(acl(node)), flags, ttl }));
         if let Some(counter) = parent(&node.path).and_then(|parent| self.counters.get_mut(parent)) {
             counter.has = counter.has.saturating_add(1);
         }
         self.counts.created += 1;
-        self.counts.first_created.extend((self.creates.len() <= PutBack::PATHS).then(|| node.path.clone()));
+        self.counts
+            .first_created
+            .extend((self.counts.first_created.len() < PutBack::PATHS).then(|| node.path.clone()));
+    }
+
+    const fn len(&self) -> usize {
+        self.parts.len() + self.acls.len()
+    }
+
+    /// Gives an existing node what it had then. Returns false if that needs no write.
+    fn overwrite(&mut self, tree: &DataTree, node: &PastNode, now: Node<'_>) -> bool {
+        let (path, stat, before) = (node.path.as_str(), now.stat(), self.len());
+        if !has_data_of(now, node) {
+            let data = node.data.as_ref().map(|data| data.0.clone().into());
+            self.parts.push(Request::SetData { path: path.into(), data, version: stat.version });
+        }
+        let keeps_acl = tree.node(&chroot_record(path)).is_some() || Mutant::AclIsNotPutBack.is_on();
+        if !keeps_acl && tree.acl(now)[..] != acl(node)[..] {
+            self.acls.push(Request::SetAcl {
+                path: path.into(),
+                acl: Some(acl(node)),
+                version: stat.aversion,
+            });
+        }
+        if self.len() == before {
+            return false;
+        }
+
+        self.counts.add(PutBack {
+            overwritten: 1,
+            first_overwritten: vec![path.to_owned()],
+            ..PutBack::default()
+        });
+        true
     }
 
     fn end(&mut self, plan: &mut Plan) {
-        let Self { creates: mut parts, counters, mut counts, .. } = std::mem::take(self);
+        let Self { mut parts, acls, counters, mut counts, .. } = std::mem::take(self);
         if Mutant::CounterComesLate.is_on() && !parts.is_empty() {
-            plan.multis.push((Request::Multi(std::mem::take(&mut parts)), std::mem::take(&mut counts)));
+            plan.batches
+                .push((vec![Request::Multi(std::mem::take(&mut parts))], std::mem::take(&mut counts)));
         }
         for (path, counter) in counters.into_iter().filter(|(_, counter)| counter.has < counter.wanted) {
             parts.extend(counter::raise(path, counter.wanted));
             counts.counters += u64::from(!counter.is_new);
         }
-        if !parts.is_empty() {
-            plan.multis.push((Request::Multi(parts), counts));
+
+        let multi = (!parts.is_empty()).then_some(Request::Multi(parts));
+        let writes: Vec<Request> = multi.into_iter().chain(acls).collect();
+        if !writes.is_empty() {
+            plan.batches.push((writes, counts));
         }
     }
 }
 
+/// Two expired passwords of a chroot become the same entry, which a server stores once.
 fn acl(node: &PastNode) -> Vec<Acl> {
-    node.acl.iter().map(|item| Acl { perms: item.perms, id: id(&item.scheme, &item.id) }).collect()
+    let mut acl: Vec<Acl> =
+        node.acl.iter().map(|item| Acl { perms: item.perms, id: id(&item.scheme, &item.id) }).collect();
+    acl.dedup();
+    acl
+}
+
+fn has_data_of(now: Node<'_>, node: &PastNode) -> bool {
+    now.data() == node.data.as_ref().map(|data| &data.0[..])
+}
+
+/// None for a node of a session.
+pub(crate) fn lifetime(node: Node<'_>) -> Option<Lifetime> {
+    match node.ephemeral_type() {
+        EphemeralType::Void => Some(Lifetime::Persistent),
+        EphemeralType::Container => Some(Lifetime::Container),
+        EphemeralType::Ttl(ms) => Some(Lifetime::Ttl(ms)),
+        EphemeralType::Session(_) => None,
+    }
 }
 
 fn bytes(node: &PastNode) -> usize {
     let acl: usize = node.acl.iter().map(|item| item.scheme.len() + item.id.len() + 12).sum();
-    let parts = if node.counter > 0 { 3 } else { 1 };
+    let parts = if node.counter > 0 { 4 } else { 2 };
     parts * (PART + node.path.len()) + node.data.as_ref().map_or(0, |data| data.0.len()) + acl
 }
 
@@ -132,7 +189,12 @@ fn check(tree: &DataTree, asked: &PutBackAsked) -> Result<(), String> {
 ///
 /// # Errors
 /// A path is wrong, or the parent of the subtree is missing.
-pub fn plan(tree: &DataTree, asked: &PutBackAsked, batch_bytes: usize) -> Result<Plan, String> {
+pub fn plan(
+    tree: &DataTree,
+    asked: &PutBackAsked,
+    existing: Existing,
+    batch_bytes: usize,
+) -> Result<Plan, String> {
     check(tree, asked)?;
     let (mut plan, mut batch) = (Plan::default(), Batch::default());
     for (at, node) in asked.nodes.iter().enumerate() {
@@ -144,19 +206,24 @@ pub fn plan(tree: &DataTree, asked: &PutBackAsked, batch_bytes: usize) -> Result
         let together =
             if follows_container { bytes(node) } else { bytes_with_first_children(&asked.nodes[at..]) };
         if batch.bytes + together > batch_bytes
-            || batch.creates.len() + batch.counters.len() >= BATCH_NODES && !follows_container
+            || batch.len() + batch.counters.len() >= BATCH_NODES && !follows_container
         {
             batch.end(&mut plan);
         }
+        let parts_before = batch.len();
         match now {
             Some(now) => {
-                let is_same = now.data() == node.data.as_ref().map(|data| &data.0[..])
-                    && tree.acl(now)[..] == acl(node)[..];
-                let first_different = Vec::from_iter((!is_same).then(|| path.to_owned()));
+                let is_overwritten =
+                    existing == Existing::Overwrite && !is_blocked && batch.overwrite(tree, node, now);
+                let differs = match existing {
+                    Existing::Keep => !has_data_of(now, node) || tree.acl(now)[..] != acl(node)[..],
+                    // No write changes the type of a node.
+                    Existing::Overwrite => lifetime(now) != Some(node.lifetime),
+                };
                 plan.untouched.add(PutBack {
-                    existing: 1,
-                    different: u64::from(!is_same),
-                    first_different,
+                    existing: u64::from(!is_overwritten),
+                    different: u64::from(differs),
+                    first_different: Vec::from_iter(differs.then(|| path.to_owned())),
                     ..PutBack::default()
                 });
             }
@@ -174,7 +241,8 @@ pub fn plan(tree: &DataTree, asked: &PutBackAsked, batch_bytes: usize) -> Result
         if !is_blocked {
             batch.want(path, now, node.counter);
         }
-        batch.bytes += if now.is_none() || batch.counters.contains_key(path) { bytes(node) } else { 0 };
+        batch.bytes +=
+            if batch.len() > parts_before || batch.counters.contains_key(path) { bytes(node) } else { 0 };
     }
     batch.end(&mut plan);
     Ok(plan)
@@ -207,9 +275,10 @@ mod tests {
             .collect();
         let asked = PutBackAsked { root: "/a".to_owned(), parent_counter: 0, nodes, apply: true };
         for batch_bytes in [1000, 1300, 1 << 20] {
-            let multis = plan(&DataTree::new(), &asked, batch_bytes).expect("a plan").multis;
+            let batches =
+                plan(&DataTree::new(), &asked, Existing::Keep, batch_bytes).expect("a plan").batches;
             assert!(
-                multis.len() > 1 && multis[1..].iter().all(|(_, counts)| counts.created % 3 == 0),
+                batches.len() > 1 && batches[1..].iter().all(|(_, counts)| counts.created % 3 == 0),
                 "{batch_bytes}"
             );
         }

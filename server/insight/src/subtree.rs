@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
-use zk_core::tree::{CONFIG_NODE, DataTree, EphemeralType, Node, TreeBuilder};
+use zk_core::tree::{CONFIG_NODE, DataTree, Node, TreeBuilder};
 use zk_core::watch::WatchManager;
 use zk_core::znode::path::{is_under, parent, top};
 use zk_jute::consts::perms;
@@ -20,6 +20,7 @@ use zk_member_api::insight::{
 
 use crate::changes::operations;
 use crate::progress::JobProgress;
+use crate::put_back::lifetime;
 
 const PAGE_NODES: usize = 2000;
 /// A page ends with the node that reaches so many bytes.
@@ -260,15 +261,12 @@ impl PastSubtree {
     pub fn page(&self, after: Option<&str>) -> Page {
         let (mut page, mut bytes) = (Page::default(), 0);
         let visit = |path: &str, node: Node<'_>| {
-            let lifetime = match node.ephemeral_type() {
-                _ if top(path) == Some("zookeeper") => return true,
-                EphemeralType::Void => Lifetime::Persistent,
-                EphemeralType::Container => Lifetime::Container,
-                EphemeralType::Ttl(ms) => Lifetime::Ttl(ms),
-                EphemeralType::Session(_) => {
-                    page.ephemerals += 1;
-                    return true;
-                }
+            if top(path) == Some("zookeeper") {
+                return true;
+            }
+            let Some(lifetime) = lifetime(node) else {
+                page.ephemerals += 1;
+                return true;
             };
             let acl = self.tree.acl(node);
             bytes +=

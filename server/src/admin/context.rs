@@ -11,6 +11,7 @@ use zk_core::client::ClientLimits;
 use zk_core::peer_status::{PeerStatus, Role};
 use zk_core::tree::DataTree;
 use zk_insight::JobSlot;
+use zk_member_api::latency::Latency;
 
 use super::disk_view::{DiskSample, DiskView};
 use super::last_ready::LastReady;
@@ -61,6 +62,9 @@ pub struct Admin {
     pub last_ready: Mutex<LastReady>,
     pub(crate) record: Arc<Record>,
     pub(crate) viewers: Viewers,
+    pub(crate) recent_latency: Mutex<Latency>,
+    /// Held by the request that changes the shares of tenants.
+    pub(crate) shares_turn: tokio::sync::Mutex<()>,
     pub(crate) job_slot: Arc<JobSlot>,
     /// The certificates of each port with TLS: `client`, `quorum`, `admin`, `metrics`.
     pub tls: Vec<(&'static str, Arc<Tls>)>,
@@ -91,6 +95,12 @@ impl Admin {
     pub(super) fn has_secret_session_passwords(&self) -> bool {
         self.config.live.get().session_passwords.refuse_upstream()
             || self.shared.session_secret.read().keyring().is_in_use()
+    }
+
+    /// The figures of the last periods, with the present number of clients.
+    pub(super) fn latency(&self) -> Latency {
+        let clients = self.connections.with_session();
+        Latency { clients, ..self.recent_latency.lock().clone() }
     }
 
     /// A copy of the tree, which shares its nodes, so that a long report delays no write.

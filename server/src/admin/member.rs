@@ -117,6 +117,8 @@ pub(super) fn server_status(admin: &Admin, peer_status: &PeerStatus) -> ServerSt
         users_refused_at: admin.config.sasl.refused_at.read().clone(),
         secret_session_passwords: Some(admin.has_secret_session_passwords()),
         has_chroots: records(&admin.tree()).next().is_some(),
+        has_shares: admin.tree().shares().next().is_some(),
+        latency: Some(admin.latency()),
         heals_alone: admin.shared.heals_alone.load(Ordering::Relaxed),
         zone: admin.config.peer.rules.keeper_extensions.then(|| admin.shared.zone.read().to_string()),
         keeper_flags_off: flags_off.map(str::to_owned),

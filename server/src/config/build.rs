@@ -353,8 +353,22 @@ fn read_storage(settings: &mut Settings) -> Option<StorageConfig> {
         ports_from_line: ClientPorts::default(),
         disk_low,
         disk_critical,
+        restore_id: read_restore_id(settings),
         self_check_interval: (self_check_ms > 0).then(|| Duration::from_millis(self_check_ms)),
     })
+}
+
+/// The id becomes part of the name of a directory.
+fn read_restore_id(settings: &mut Settings) -> Option<String> {
+    const KEY: &str = "data.restoreId";
+    let id = settings.text(KEY).filter(|id| !id.is_empty())?;
+    if id.len() > 63 || !id.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-') {
+        settings.error(
+            settings.place(KEY),
+            format!("invalid value {id:?} for {KEY}: expected at most 63 letters, digits and '-'"),
+        );
+    }
+    Some(id)
 }
 
 /// As upstream, an unknown method means no compression.

@@ -1,10 +1,11 @@
 //! The memory that the process may use: a setting, or else the least of its cgroups' limits and the machine's memory.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use zk_core::config::MemoryBudget;
 
 use super::source::Settings;
+use crate::cgroup;
 
 /// `memory.limitBytes` and `memory.dataMaxBytes`.
 #[derive(Clone, Copy, Debug)]
@@ -58,39 +59,14 @@ fn available(read: impl Fn(&Path) -> Option<String>) -> Option<usize> {
     let machine = text("/proc/meminfo").lines().find_map(|line| {
         line.strip_prefix("MemTotal:")?.trim().strip_suffix(" kB")?.parse::<usize>().ok()?.checked_mul(1024)
     });
-    let files = limit_files(&text("/proc/self/cgroup"), &text("/proc/self/mountinfo"));
-    // A cgroup without a limit has `max`, or a huge number.
-    let limits = files.iter().filter_map(|file| read(file)?.trim().parse().ok());
-    limits.chain(machine).filter(|bytes| *bytes > 0).min()
-}
 
-/// The files with the limits of this process's cgroup, and of the visible cgroups above it. See cgroups(7).
-fn limit_files(cgroups: &str, mounts: &str) -> Vec<PathBuf> {
-    let has_memory = |list: &str| list.split(',').any(|name| name == "memory");
-    let mut files = Vec::new();
-    for (mount, system) in mounts.lines().filter_map(|line| line.split_once(" - ")) {
-        let (mount, system): (Vec<&str>, Vec<&str>) =
-            (mount.split(' ').collect(), system.split(' ').collect());
-        let ([_, _, _, root, point, ..], [kind, _, options, ..]) = (&mount[..], &system[..]) else {
-            continue;
-        };
-        // Above `memory.high`, the kernel all but stops the process.
-        let names: &[&str] = match *kind {
-            "cgroup2" => &["memory.max", "memory.high"],
-            "cgroup" if has_memory(options) => &["memory.limit_in_bytes"],
-            _ => continue,
-        };
-        let own = cgroups.lines().find_map(|line| {
-            let (controllers, path) = line.split_once(':')?.1.split_once(':')?;
-            if *kind == "cgroup2" { controllers.is_empty() } else { has_memory(controllers) }.then_some(path)
-        });
-        // In a container, the mount may show only the container's own cgroup.
-        let below = own.and_then(|own| Path::new(own).strip_prefix(root).ok()).unwrap_or(Path::new(""));
-        for dir in below.ancestors() {
-            files.extend(names.iter().map(|name| Path::new(point).join(dir).join(name)));
-        }
-    }
-    files
+    // Above `memory.high`, the kernel all but stops the process. The last name is that of the first version of cgroups.
+    let names = ["memory.max", "memory.high", "memory.limit_in_bytes"];
+    let files =
+        cgroup::directories("memory", &read).into_iter().flat_map(|dir| names.map(|name| dir.join(name)));
+    // A cgroup without a limit has `max`, or a huge number.
+    let limits = files.filter_map(|file| read(&file)?.trim().parse().ok());
+    limits.chain(machine).filter(|bytes| *bytes > 0).min()
 }
 
 #[cfg(test)]

@@ -99,6 +99,8 @@ pub struct StorageConfig {
     /// `selfCheck.intervalMs`, a minute by default: interval of the checks that the disk holds what the member relies
     /// on. `None`: never.
     pub self_check_interval: Option<Duration>,
+    /// `data.restoreId`: at its first start with this value, the member retains its data and begins without any.
+    pub restore_id: Option<String>,
     /// `digest.enabled`: a snapshot whose nodes do not match its digest is not loaded.
     pub digest_enabled: bool,
     /// `snapshot.compression.method`.

@@ -186,8 +186,9 @@ fn read(folders: &[PathBuf], job: &InsightJob, progress: &mut JobProgress<'_>) -
     match job {
         InsightJob::Changes(asked) => Ok(JobOutput::Answer(json!(files.changes(asked, progress)?))),
         InsightJob::Past(asked) => Ok(JobOutput::of(files.recall(asked, usize::MAX, progress)?, asked)),
-        InsightJob::Sizes(_) | InsightJob::Locks { .. } | InsightJob::Scan(_) => {
-            Err(Unanswered::NotHere("files cannot answer that".to_owned()))
-        }
+        InsightJob::Sizes(_)
+        | InsightJob::Locks { .. }
+        | InsightJob::Scan(_)
+        | InsightJob::Restore { .. } => Err(Unanswered::NotHere("files cannot answer that".to_owned())),
     }
 }

@@ -26,7 +26,7 @@ pub use longest::Longest;
 use parking_lot::Mutex;
 pub use queues::{CoreQueue, DiskQueue};
 pub use sets::{RecentSummaries, SummarySet};
-pub use summary::Summary;
+pub use summary::{Histogram, Summary};
 use transaction_latency::ServingRole;
 pub use transaction_latency::TransactionLatency;
 use zk_core::client::CountedOperation;
@@ -134,6 +134,7 @@ pub struct Metrics {
     /// Admin connections without TLS, on a port that accepts both.
     pub insecure_admin: Counter,
     pub logged: Counter,
+    pub logged_bytes: Counter,
     pub proposal_count: Counter,
     pub learner_proposals: Counter,
     pub learner_commits: Counter,
@@ -230,6 +231,7 @@ impl Metrics {
     pub fn appended(&self, transaction: &Bytes) {
         let bytes = transaction.len();
         self.logged.add(1);
+        self.logged_bytes.add(bytes as u64);
         if let Some((header, _)) = written::header(transaction) {
             self.transaction_latency.logged(header.zxid, header.time);
         }

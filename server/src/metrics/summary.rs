@@ -81,17 +81,12 @@ impl Summary {
 
     /// The value below which `q` (0 to 1) of the values lie; 0 without values.
     pub fn quantile(&self, q: f64) -> u64 {
-        let counts: Vec<u64> = self.buckets.iter().map(|bucket| bucket.load(Ordering::Relaxed)).collect();
-        let total: u64 = counts.iter().sum();
-        let rank = (total as f64 * q).ceil() as u64;
-        let mut seen = 0;
-        for (index, count) in counts.into_iter().enumerate() {
-            seen += count;
-            if count > 0 && seen >= rank {
-                return low_end(index).min(self.max());
-            }
-        }
-        0
+        self.histogram().quantile(q).map_or(0, |value| value.min(self.max()))
+    }
+
+    /// All values so far.
+    pub fn histogram(&self) -> Histogram {
+        Histogram(self.buckets.iter().map(|bucket| bucket.load(Ordering::Relaxed)).collect())
     }
 
     /// Forgets everything (`srst`).
@@ -101,6 +96,30 @@ impl Summary {
         self.min.store(i64::MAX, Ordering::Relaxed);
         self.max.store(0, Ordering::Relaxed);
         self.buckets.iter().for_each(|bucket| bucket.store(0, Ordering::Relaxed));
+    }
+}
+
+/// The values of a [`Summary`] at one moment, or between two.
+#[derive(Clone, Debug)]
+pub struct Histogram(Vec<u64>);
+
+impl Histogram {
+    /// The values that came after `earlier`. After a reset, that is all of them.
+    #[must_use]
+    pub fn since(&self, earlier: &Self) -> Self {
+        let differences = self.0.iter().zip(&earlier.0).map(|(now, before)| now.checked_sub(*before));
+        differences.collect::<Option<_>>().map_or_else(|| self.clone(), Self)
+    }
+
+    /// The value below which `q` (0 to 1) of the values lie. None without values.
+    pub fn quantile(&self, q: f64) -> Option<u64> {
+        let rank = (self.0.iter().sum::<u64>() as f64 * q).ceil() as u64;
+        let mut seen = 0;
+        let reaches_rank = |count: &u64| {
+            seen += count;
+            *count > 0 && seen >= rank
+        };
+        self.0.iter().position(reaches_rank).map(low_end)
     }
 }
 

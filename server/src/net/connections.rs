@@ -216,6 +216,11 @@ impl Connections {
         self.state.lock().open.len()
     }
 
+    /// The connections that have a session, and keep it here.
+    pub(crate) fn with_session(&self) -> u64 {
+        self.state.lock().open.values().filter(|view| view.was_accepted() && !view.is_shed()).count() as u64
+    }
+
     /// All connections, oldest first.
     pub fn all(&self) -> Vec<Arc<ConnView>> {
         self.state.lock().open.values().cloned().collect()

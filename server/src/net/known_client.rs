@@ -1,11 +1,11 @@
 //! What the commands for incidents show of the client of a connection. They never show the hash of a password.
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::{BTreeSet, HashMap};
 use std::net::IpAddr;
 
 use zk_core::pipeline::auth::is_administrator;
 use zk_jute::records::Id;
-use zk_member_api::insight::{AuthMethod, Client, Protection};
+use zk_member_api::insight::{AuthMethod, Client, Protection, ZkNodeLogin};
 
 /// Bytes of the identities that reports show for one client.
 const IDENTITY_MAX: usize = 256;
@@ -54,7 +54,7 @@ impl KnownClient {
         }
 
         let client = Client { address: address.to_string(), identity };
-        Self { client, protection: Some(Protection { tls, auth }), digests }
+        Self { client, protection: Some(Protection { tls, auth, zk_nodes: BTreeSet::new() }), digests }
     }
 
     /// Stands for the clients beyond a bound.
@@ -63,9 +63,12 @@ impl KnownClient {
     }
 
     /// `chroot_logins` are the `digest` identities of the passwords that the chroots have now.
-    pub(crate) fn protection(&self, chroot_logins: &HashSet<String>) -> Option<Protection> {
+    pub(crate) fn protection(&self, chroot_logins: &HashMap<String, ZkNodeLogin>) -> Option<Protection> {
         let mut protection = self.protection.clone()?;
-        if self.digests.iter().any(|digest| chroot_logins.contains(digest)) {
+        protection
+            .zk_nodes
+            .extend(self.digests.iter().filter_map(|digest| chroot_logins.get(digest)).cloned());
+        if !protection.zk_nodes.is_empty() {
             protection.auth.remove(&AuthMethod::Unverified);
             protection.auth.insert(AuthMethod::ZkNode);
         }

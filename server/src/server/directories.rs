@@ -46,6 +46,20 @@ pub(super) fn prepare(config: &mut StorageConfig) -> anyhow::Result<()> {
     lock(log, &config.data_log_dir)
 }
 
+/// Carries out `data.restoreId`. Returns whether it has moved data. The directories must be locked.
+///
+/// # Errors
+/// A file cannot be moved or written.
+pub(super) fn make_room_for_restore(config: &StorageConfig, keeps_my_id: bool) -> anyhow::Result<bool> {
+    let Some(id) = &config.restore_id else { return Ok(false) };
+    let retained = zk_store::make_room_for_restore(&FileDisk, &store_config(config), id, keeps_my_id);
+    let retained = retained.context("cannot make room for the restore of data.restoreId")?;
+    if let Some(name) = &retained {
+        warn!(name, "a restore replaces the data, which is retained until you discard it");
+    }
+    Ok(retained.is_some())
+}
+
 /// Takes the permissions of other users from the data that exists. A failure does not stop the start, because the files
 /// may belong to another user or be on a read-only mount, and the member can serve them.
 pub(super) fn close_to_others(config: &StorageConfig) {

@@ -35,7 +35,7 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tracing::{error, info, warn};
 use zk_core::client::{
-    ClientConfig, ClientLimits, LargeRequests, OUTSTANDING_BYTES_MAX, RequestThrottle, Tenants,
+    Applications, ClientConfig, ClientLimits, LargeRequests, OUTSTANDING_BYTES_MAX, RequestThrottle,
 };
 use zk_core::effect::HaltReason;
 use zk_core::session::secret::GeneratedSecret;
@@ -54,7 +54,7 @@ use crate::admin::context::{Admin, Transfers};
 use crate::admin::disk_view::DiskView;
 use crate::admin::http as admin_http;
 use crate::admin::thread::AdminThread;
-use crate::admin::{insight, tenants};
+use crate::admin::{applications, insight, latency};
 use crate::admin_actions::{ActionHandler, ElectionDialer, socket};
 use crate::audit::{self, AuditOutcome};
 use crate::cli::Exit;
@@ -230,13 +230,16 @@ pub async fn launch(sources: Sources) -> Result<Running, StartError> {
     Ok(Running { driver, lifecycle, connections, audited, socket_file, threads })
 }
 
-/// Reads the configuration and the keys. It changes no data on disk, except that it creates directories and `myid`, and records
-/// a written list of members.
+/// Reads the configuration and the keys. It changes no data on disk, except that it creates directories and `myid`, records
+/// a written list of members, and makes room for a restore.
 async fn prepare(sources: Sources) -> Result<(Arc<Config>, PortSecurity), StartError> {
     // On a thread of its own: a file system that hangs must not delay signals.
     let read = tokio::task::spawn_blocking(move || -> Result<(Config, PortSecurity), StartError> {
-        let mut config = load_config(&sources)
-            .map_err(|exit| StartError { exit, error: anyhow::anyhow!("the configuration is refused") })?;
+        let load = || {
+            load_config(&sources)
+                .map_err(|exit| StartError { exit, error: anyhow::anyhow!("the configuration is refused") })
+        };
+        let mut config = load()?;
         if config.peer.rules.old_ttls {
             understand_old_ttls();
         }
@@ -246,6 +249,12 @@ async fn prepare(sources: Sources) -> Result<(Arc<Config>, PortSecurity), StartE
         directories::prepare(&mut config.storage)?;
         directories::check_writable(&config)
             .map_err(|error| StartError { exit: Exit::CorruptData, error })?;
+        if directories::make_room_for_restore(&config.storage, sources.my_id.is_none())? {
+            // The first reading may have taken its members from the old data.
+            let data_log_dir = config.storage.data_log_dir;
+            config = load()?;
+            config.storage.data_log_dir = data_log_dir;
+        }
         directories::close_to_others(&config.storage);
         if sources.my_id.is_some() {
             identity::write(&config.storage.data_dir, config.my_id)?;
@@ -412,6 +421,8 @@ impl Server {
             last_ready: Mutex::default(),
             record,
             viewers: Viewers::default(),
+            recent_latency: Mutex::default(),
+            shares_turn: tokio::sync::Mutex::default(),
             job_slot: Arc::default(),
             tls: security.tls.clone(),
         });
@@ -447,7 +458,8 @@ impl Server {
         let record = self.admin.record.clone();
         self.admin_thread.spawn(members.clone().keep_resolved(move |host| record.host_unresolved(host)));
         self.admin_thread.spawn(adoption::run(self.admin.clone()));
-        self.admin_thread.spawn(tenants::follow(self.admin.clone()));
+        self.admin_thread.spawn(applications::follow(self.admin.clone()));
+        self.admin_thread.spawn(latency::measure(self.admin.clone()));
         self.admin_thread.spawn(counters::watch(self.admin.shared.clone()));
         self.admin_thread.spawn(self.admin.metrics.clone().forget_deleted_names(self.admin.shared.clone()));
         listeners::serve(&config, &members, self.servers, ports.open);
@@ -513,7 +525,7 @@ fn client_limits(config: &Config, now: Instant) -> ClientLimits {
         connections: reload::throttle(config, &config.live.get(), now).into(),
         requests: throttle.requests.map(RequestThrottle::new),
         large: throttle.large_requests.map(|(threshold, max)| LargeRequests::new(threshold, max)),
-        tenants: Tenants::default(),
+        applications: Applications::default(),
     }
 }
 

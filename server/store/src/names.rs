@@ -54,6 +54,10 @@ pub(crate) const RESYNC: &str = "resync";
 pub(crate) const QUARANTINE: &str = "quarantine-";
 /// Beginning of the name of a directory with a history that a leader never had; see [`crate::retained::keep`].
 pub(crate) const KEPT: &str = "kept-";
+/// Beginning of the name of a directory with the data before a restore; see [`crate::retained::replaced`].
+pub(crate) const REPLACED: &str = "replaced-";
+/// Holds the id of the last restore for which the member has given up its data.
+pub(crate) const RESTORE_ID: &str = "restore-id";
 /// A directory of old data until it is complete.
 pub(crate) const KEEPING: &str = ".keeping";
 /// Beginning of the name of a directory with transactions that were cut from the log.
@@ -197,6 +201,7 @@ pub(crate) fn is_leftover(name: &str) -> bool {
         COMMITTED,
         ORIGIN,
         COPIED,
+        RESTORE_ID,
         FENCED,
         RESYNC,
         INITIALIZE,

@@ -3,10 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
+use serde_json::Value;
 use tracing::{info, warn};
-use zk_backup::{Archive, FORMAT, Retention, Schedule, TaskIntervals, Writer, WriterSettings};
+use zk_backup::{Archive, BackupListing, FORMAT, Retention, Schedule, TaskIntervals, Writer, WriterSettings};
 use zk_crd::{BackupSpec, BackupStatus};
-use zk_plan::agent::{AgentReport, AgentTask, VOLUME};
+use zk_plan::agent::{AgentReport, AgentTask, ORIGIN, SECRETS, VOLUME};
 use zk_store::permissions::close_to_others;
 
 use super::members::Voters;
@@ -20,11 +22,16 @@ use crate::store::Access;
 const LAST_COPY_LIMIT: Duration = Duration::from_secs(25);
 /// Damaged backups whose causes the status shows.
 const CAUSES_SHOWN: usize = 5;
+const ORIGIN_INTERVAL: Duration = Duration::from_secs(5);
 
 pub(super) struct Backups {
     pub(super) writer: Writer<Bucket, Voters, SystemClock>,
     /// The copy goes on while the schedule is wrong.
     wrong_schedule: Option<String>,
+    pub(super) bucket: Arc<Bucket>,
+    pub(super) task: AgentTask,
+    /// The record of the origin that the store has, or why it lacks the present one.
+    origin: Mutex<Result<Option<Value>, String>>,
 }
 
 /// Closes the folder with all backups of this name to other users of the volume. The umask covers only new files.
@@ -67,12 +74,38 @@ impl Backups {
         if spec.store.volume.is_some() {
             close_earlier_backups(task, &spec.store.destination_path);
         }
-        let archive =
-            Archive::new(Arc::new(Bucket::new(access)), SystemClock::start(), &task.ensemble, &task.uid);
+        let bucket = Arc::new(Bucket::new(access));
+        let archive = Archive::new(bucket.clone(), SystemClock::start(), &task.ensemble, &task.uid);
         Self {
             writer: Writer::new(archive, Voters::new(task.clone()), settings),
             wrong_schedule: schedule.err().map(|why| format!("spec.backup.schedule: {why}")),
+            bucket,
+            task: task.clone(),
+            origin: Mutex::new(Ok(None)),
         }
+    }
+
+    /// Keeps the store's record of the origin the same as the file that the operator provides. Does not return.
+    pub(super) async fn record_origins(&self) {
+        let AgentTask { ensemble, uid, root, .. } = &self.task;
+        let archive = Archive::new(self.bucket.clone(), SystemClock::start(), ensemble, uid);
+        loop {
+            // The kubelet may not have brought the file yet.
+            let file = std::fs::read(root.join(SECRETS).join(ORIGIN)).unwrap_or_default();
+            if let Ok(origin) = serde_json::from_slice::<Value>(&file)
+                && !self.origin.lock().as_ref().is_ok_and(|stored| stored.as_ref() == Some(&origin))
+            {
+                let recorded = archive.record_origin(&origin).await;
+                *self.origin.lock() = recorded.map(|()| Some(origin)).map_err(|fault| fault.to_string());
+            }
+            tokio::time::sleep(ORIGIN_INTERVAL).await;
+        }
+    }
+
+    /// None before the writer has read the store.
+    pub(super) fn listing(&self) -> Option<BackupListing> {
+        let origin = self.origin.lock().clone().unwrap_or_default();
+        Some(BackupListing { origin, ..self.writer.listing()? })
     }
 
     pub(super) fn report(&self) -> AgentReport {
@@ -99,7 +132,10 @@ impl Backups {
             clock_error: status.clock_error,
             ..BackupStatus::default()
         };
-        let problem = status.problem.or_else(|| self.wrong_schedule.clone());
+        let problem = status
+            .problem
+            .or_else(|| self.wrong_schedule.clone())
+            .or_else(|| self.origin.lock().clone().err());
         AgentReport {
             is_unreachable: problem.is_some().then_some(status.is_unreachable),
             problem: text(problem),

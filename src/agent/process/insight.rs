@@ -17,13 +17,17 @@ use subtle::ConstantTimeEq as _;
 use tokio::runtime::Handle;
 use tokio::task::spawn_blocking;
 use tracing::info;
+use zk_backup::ports::Clock as _;
 use zk_backup::{LogEntry, ReplayTarget, RestoreError, Time, Zxid};
 use zk_core::znode::path::validate_path;
 use zk_insight::{ChangeList, JobOutput, JobProgress, JobSlot, PastSubtree, Subtree};
 use zk_member_api::insight::{At, ChangesAsked, InsightJob, PATH, PastAsked, Question, Reply, Unanswered};
 
 use super::backup::Backups;
+use crate::clock::SystemClock;
+use crate::destination::{find, other_ensembles};
 use crate::messages::shortened;
+use crate::status::describe;
 
 /// A question has at most one path.
 const QUESTION_MAX: usize = 2 << 20;
@@ -83,6 +87,7 @@ impl Insight {
             match &job {
                 InsightJob::Changes(asked) => runtime.block_on(changes(&backups, asked, progress)),
                 InsightJob::Past(asked) => runtime.block_on(past(&backups, asked, progress)),
+                InsightJob::Restore { uid, at } => runtime.block_on(restore(&backups, uid.as_deref(), *at)),
                 _ => Err(not_here(ONLY_THE_PAST)),
             }
         })
@@ -108,13 +113,33 @@ async fn changes(
     Ok(JobOutput::Answer(json!(list.finish(has_older))))
 }
 
-async fn past(backups: &Backups, asked: &PastAsked, progress: &mut JobProgress<'_>) -> Reply<JobOutput> {
-    info!(path = shortened(&asked.path), deep = asked.deep, "reading an earlier state of a node");
-    let target = match asked.at {
+const fn target(at: At) -> ReplayTarget {
+    match at {
         At::Zxid(zxid) => ReplayTarget::Zxid(zxid),
         At::Time(ms) => ReplayTarget::Time(Time(ms)),
-    };
-    let read = backups.writer.read_tree(target, |tree| Subtree::of(tree, asked, SUBTREE_MAX, progress));
+    }
+}
+
+async fn restore(backups: &Backups, uid: Option<&str>, at: Option<At>) -> Reply<JobOutput> {
+    let Backups { bucket, task, writer, .. } = backups;
+    let archive = find(bucket, &task.ensemble, Some(uid.unwrap_or(&task.uid))).await;
+    // The field is the plugin's option here.
+    let archive =
+        archive.map_err(|error| not_here(error.to_string().replace("spec.backup.uid", "--uid")))?.impatient();
+
+    match writer
+        .read_restored(&archive, at.map_or(ReplayTarget::End, target), |restored| restored.summary)
+        .await
+    {
+        Ok(summary) => Ok(JobOutput::Answer(json!(describe(SystemClock::start().now(), summary)))),
+        Err(refusal) => Err(not_here(format!("{refusal}{}", other_ensembles(bucket, &task.ensemble).await))),
+    }
+}
+
+async fn past(backups: &Backups, asked: &PastAsked, progress: &mut JobProgress<'_>) -> Reply<JobOutput> {
+    info!(path = shortened(&asked.path), deep = asked.deep, "reading an earlier state of a node");
+    let read =
+        backups.writer.read_tree(target(asked.at), |tree| Subtree::of(tree, asked, SUBTREE_MAX, progress));
     let mut past_subtree = match read.await {
         Ok(past_subtree) => past_subtree?,
         Err(RestoreError::Empty) => return Err(not_here("no backup is complete yet")),

@@ -47,7 +47,7 @@ pub async fn run(args: AgentArgs) -> anyhow::Result<()> {
         let [reported, listed, copies, maintenance, last] = std::array::from_fn(|_| backups.clone());
         let router = Router::new()
             .route("/report", get(async move || Json(reported.report())))
-            .route("/backups", get(async move || Json(listed.writer.listing())))
+            .route("/backups", get(async move || Json(listed.listing())))
             .merge(insight::router(backups.clone(), task.root.join(SECRETS).join(TOKEN_KEY)));
         tokio::spawn(serve(router));
         let tasks = CancellationToken::new();
@@ -55,6 +55,7 @@ pub async fn run(args: AgentArgs) -> anyhow::Result<()> {
         tokio::select! {
             ended = on_thread(async move || _ = first.run_until_cancelled(copies.writer.run_copies()).await) => ended?,
             ended = on_thread(async move || _ = second.run_until_cancelled(maintenance.writer.run_maintenance()).await) => ended?,
+            () = backups.record_origins() => {}
             _ = stop.recv() => {}
         }
         // A request that hangs must not hold up the last copy.

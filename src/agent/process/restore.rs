@@ -88,8 +88,8 @@ async fn from_backup(
     // Clients connect to no server that is behind what they have seen.
     tree.advance_to(tree.last_processed().max(zk_jute::Zxid(highest.0)));
     let first = first_voter(task).await?;
-    install(&first, tree, Seed { keep_sessions: false, earlier_restores: archive.count_restore().await })
-        .await
+    let earlier_restores = if spec.source.read_only { 0 } else { archive.count_restore().await };
+    install(&first, tree, Seed { keep_sessions: false, earlier_restores }).await
 }
 
 async fn from_volume(

@@ -183,6 +183,12 @@ impl Cluster {
         let (owner, secret_version) = self.credentials(node).await?;
         let claimant = chroot::holding_claimant(node, &ensemble, self.installation().await?);
         let state = self.ensure(&leader, node, wanted(node, claimant, &owner)?).await?;
+        let shares = chroot::shares(&ensemble);
+        if shares.iter().any(|share| chroot::counts_for(node, share)) {
+            leader.set_shares(&shares).await.map_err(|error| {
+                anyhow!("the quota and the limits of the tenant are not in force: {error}")
+            })?;
+        }
         if present.filter(is_ours).and_then(|map| map.data).as_ref() != Some(&data) {
             let metadata = json!({ "name": name, "ownerReferences": [node.controller_owner_ref(&())] });
             let map = json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data });
@@ -305,23 +311,38 @@ impl Cluster {
         };
         let leader =
             ensemble.status.as_ref().and_then(|status| status.leader.as_ref()).with_context(waits)?;
+        self.admin_port(ensemble, leader).await?.with_context(waits)
+    }
+
+    /// None if the pod has no address.
+    pub(super) async fn admin_port(
+        &self,
+        ensemble: &ZkEnsemble,
+        pod_name: &str,
+    ) -> anyhow::Result<Option<AdminPort>> {
+        let (name, namespace) = (ensemble.name(), ensemble.namespace().unwrap_or_default());
         let mut pods = self.cache.pods(&(namespace.clone(), name.to_owned()));
         // With `--namespace`, the cache has only the namespace of the ZkNode.
         if pods.is_empty() {
-            let named = ListParams::default().fields(&format!("metadata.name={leader}"));
+            let named = ListParams::default().fields(&format!("metadata.name={pod_name}"));
             pods = Api::namespaced(self.client.clone(), &namespace).list(&named).await?.items;
         }
-        let pod = pods.iter().find(|pod| pod.metadata.name.as_ref() == Some(leader)).with_context(waits)?;
-        let (host, id) = address(pod).zip(member_of_pod(ensemble.numbering(), leader)).with_context(waits)?;
+        let Some(pod) = pods.iter().find(|pod| pod.metadata.name.as_deref() == Some(pod_name)) else {
+            return Ok(None);
+        };
+        let Some((host, id)) = address(pod).zip(member_of_pod(ensemble.numbering(), pod_name)) else {
+            return Ok(None);
+        };
+
         let secret = Api::namespaced(self.client.clone(), &namespace).get(&token_secret_name(name)).await?;
         let layout = Layout::Cluster { namespace, domain: ensemble.spec.cluster_domain.clone() };
         let tls = self.member_tls(ensemble, &layout, id, admin_secret(pod)).await?;
-        Ok(AdminPort {
+        Ok(Some(AdminPort {
             host: host.to_owned(),
             port: POD_ADMIN_PORT,
             tls,
             token: unwatched::token(&secret).unwrap_or_default(),
-        })
+        }))
     }
 }
 

@@ -18,6 +18,7 @@ mod certificates;
 mod chroot;
 mod cluster;
 mod context;
+mod culprits;
 #[cfg(test)]
 mod deletion_tests;
 mod error;

@@ -21,7 +21,8 @@ use tracing::{debug, warn};
 use zk_crd::ZkEnsemble;
 use zk_plan::template::objects::{
     Component, DesiredState, Manifest, ObjectKind, POD_MONITOR, administrator_secret, client_ca_name,
-    put_settings, revision_of_config, session_secret, stateful_set, stateful_set_name, token_secret,
+    origin_name, put_settings, revision_of_config, session_secret, stateful_set, stateful_set_name,
+    token_secret,
 };
 use zk_plan::{Ensemble, HeldTemplate, PendingRestarts, Plan, Revision, TransitionStage};
 
@@ -352,10 +353,11 @@ impl StepContext<'_> {
         manifests: &[Manifest],
         observation: &ClusterObservation,
     ) -> Result<(), Error> {
-        let client_ca = client_ca_name(self.ensemble.name());
+        let optional_configs = [client_ca_name, origin_name].map(|name| name(self.ensemble.name()));
         for (kind, name) in observation.versions.keys() {
-            let is_client_ca = *kind == ObjectKind::of::<ConfigMap>() && *name == client_ca;
-            let is_optional = OPTIONAL.contains(kind) || *kind == POD_MONITOR || is_client_ca;
+            let is_optional_config =
+                *kind == ObjectKind::of::<ConfigMap>() && optional_configs.contains(name);
+            let is_optional = OPTIONAL.contains(kind) || *kind == POD_MONITOR || is_optional_config;
             let is_wanted = manifests.iter().any(|manifest| manifest.kind == *kind && manifest.name == *name);
             if is_optional && !is_wanted {
                 debug!(namespace = self.namespace(), ensemble = self.ensemble.name(), kind = kind.kind, %name, "removing object");

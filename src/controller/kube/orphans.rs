@@ -1,5 +1,6 @@
 //! Reviews the records of an ensemble's chroots: it ends the passwords whose `ZkNode` a user has removed, and finds the orphaned
-//! chroots for the status. [`zk_plan::orphans`] decides.
+//! chroots for the status. [`zk_plan::orphans`] decides. It also renews the shares of the tenants, so that a tenant cannot keep an
+//! earlier share by breaking its own `ZkNode`s.
 //!
 //! A review runs beside the reconciles, so that it delays no repair. It reads from the API server and never from a cache, and
 //! it changes nothing after a read has failed.
@@ -56,7 +57,7 @@ impl Reviews {
 
         let mut reports = observed.members.values().filter_map(|member| member.server_status.as_ref());
         let Some(leader) = reports.find(|report| report.role == Role::Leader) else { return latest };
-        if !leader.has_chroots {
+        if !leader.has_chroots && !leader.has_shares {
             return Vec::new();
         }
 
@@ -66,14 +67,14 @@ impl Reviews {
         let has_known_leader = ensemble.status.as_ref().is_some_and(|status| status.leader.is_some());
         if is_due && has_known_leader && !ensemble.reconciliation_paused() {
             self.began = Some(Instant::now());
-            self.running = Some(tokio::spawn(review(cluster.clone(), ensemble.clone())));
+            self.running = Some(tokio::spawn(review(cluster.clone(), ensemble.clone(), leader.has_shares)));
         }
         latest
     }
 }
 
-async fn review(cluster: Cluster, ensemble: ZkEnsemble) -> Option<Vec<OrphanedChroot>> {
-    let result = timeout(REVIEW_TIMEOUT, cluster.review_chroots(&ensemble)).await;
+async fn review(cluster: Cluster, ensemble: ZkEnsemble, has_shares: bool) -> Option<Vec<OrphanedChroot>> {
+    let result = timeout(REVIEW_TIMEOUT, cluster.review_chroots(&ensemble, has_shares)).await;
     match result.unwrap_or_else(|late| Err(late.into())) {
         Ok(orphans) => Some(orphans),
         Err(error) => {
@@ -90,7 +91,11 @@ async fn review(cluster: Cluster, ensemble: ZkEnsemble) -> Option<Vec<OrphanedCh
 }
 
 impl Cluster {
-    async fn review_chroots(&self, known: &ZkEnsemble) -> anyhow::Result<Vec<OrphanedChroot>> {
+    async fn review_chroots(
+        &self,
+        known: &ZkEnsemble,
+        has_shares: bool,
+    ) -> anyhow::Result<Vec<OrphanedChroot>> {
         // The records come first. A tenant or a `ZkNode` exists before its record does, so the later reads cannot miss a new one.
         let leader = self.leader(known).await?;
         let records = leader.chroots().await?;
@@ -101,6 +106,15 @@ impl Cluster {
         let is_same =
             ensemble.metadata.uid == known.metadata.uid && ensemble.metadata.deletion_timestamp.is_none();
         ensure!(is_same, "the ensemble is deleted");
+
+        // A failure here must not keep a password from ending. The `ZkNode`s of the tenant report it.
+        let shares = zk_plan::chroot::shares(&ensemble);
+        if (has_shares || !shares.is_empty())
+            && let Err(error) = leader.set_shares(&shares).await
+        {
+            warn!(namespace = ensemble.namespace(), ensemble = ensemble.name(), %error, "cannot renew the shares of the tenants");
+        }
+
         let evidence = self.evidence(&ensemble, &records).await?;
 
         let mut found = Vec::new();

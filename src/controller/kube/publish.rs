@@ -4,7 +4,7 @@
 //! |-------------------------------------------------------------------------------|-------------------|
 //! | differs only in *volatile* values: zxids, lags, used disk space and memory    | twice a minute    |
 //! | differs in anything else                                                      | at once           |
-//! | is the same                                                                   | every few minutes |
+//! | is the same, apart from the members' latencies and connections                | every few minutes |
 //!
 //! Volatile values change whenever clients write. `without_volatile_values` has the full list, with the times up to which the
 //! backup reaches. An unchanged status gets a new `renewedAt`, so that readers can tell whether the operator still runs.
@@ -145,7 +145,7 @@ impl Cluster {
 /// Whether `status` differs from the last one in a way that has to be written now.
 fn is_change_due(last: Option<&Published>, status: &ZkEnsembleStatus, now: Instant) -> bool {
     let Some(last) = last else { return true };
-    if last.status == *status {
+    if without_load(&last.status) == without_load(status) {
         return false;
     }
 
@@ -153,10 +153,19 @@ fn is_change_due(last: Option<&Published>, status: &ZkEnsembleStatus, now: Insta
     !is_only_volatile || now.duration_since(last.at) >= VOLATILE_INTERVAL
 }
 
+/// Returns the status without the figures that change even in an idle ensemble.
+fn without_load(status: &ZkEnsembleStatus) -> ZkEnsembleStatus {
+    let mut status = status.clone();
+    for member in &mut status.members {
+        (member.write_latency_ms, member.fsync_ms, member.connections) = (None, None, None);
+    }
+    status
+}
+
 /// Returns the status without the values that change when clients write.
 fn without_volatile_values(status: &ZkEnsembleStatus) -> ZkEnsembleStatus {
     let mut status =
-        ZkEnsembleStatus { zxid: None, last_commit: None, disk: None, memory: None, ..status.clone() };
+        ZkEnsembleStatus { zxid: None, last_commit: None, disk: None, memory: None, ..without_load(status) };
 
     if let Some(backup) = &mut status.backup {
         backup.last_archived_time = None;
@@ -231,5 +240,9 @@ mod tests {
         assert!(!due(status("0x2", "a"), VOLATILE_INTERVAL / 2), "clients write");
         assert!(due(status("0x2", "a"), VOLATILE_INTERVAL), "they have written for long");
         assert!(due(status("0x2", "b"), Duration::ZERO), "another one leads");
+
+        let mut measured = status("0x1", "a");
+        (measured.members[0].fsync_ms, measured.members[0].connections) = (Some(3), Some(7));
+        assert!(!due(measured, VOLATILE_INTERVAL * 100), "only the figures of the load differ");
     }
 }

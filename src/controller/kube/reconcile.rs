@@ -28,6 +28,7 @@ use super::admission::Admission;
 use super::agents::{Agents, Deployed};
 use super::apply::LastApplied;
 use super::context::{StepContext, StepOutcome};
+use super::culprits::Inquiries;
 use super::events::{Event, log_problems};
 use super::lost_pods::Searches;
 use super::observation::ClusterObservation;
@@ -68,6 +69,7 @@ pub struct ReconcileMemory {
     searches: Searches,
     /// The task that looks for chroots without a `ZkNode`.
     chroot_reviews: Reviews,
+    inquiries: Inquiries,
     /// The last read of the kinds that have no watch, such as Secrets.
     unwatched: Option<UnwatchedObjects>,
     /// The last reconcile wanted to delete an object that it knew only from the cache. The next one reads the objects from
@@ -149,7 +151,8 @@ impl Cluster {
         agents.remove_others().await;
 
         let orphaned_chroots = memory.chroot_reviews.update(self, &ensemble, &observation.observed);
-        let findings = AdapterFindings { refusal, agent, orphaned_chroots };
+        let culprits = memory.inquiries.update(self, &ensemble, &observation.observed);
+        let findings = AdapterFindings { refusal, agent, orphaned_chroots, culprits };
         let status = plan.status(&findings, ensemble.status.as_ref());
         debug!(
             namespace = ensemble.metadata.namespace,

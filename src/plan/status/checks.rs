@@ -11,7 +11,7 @@ use zk_crd::{Phase, Reason, ResyncPolicy};
 
 use super::finding::Fault;
 use super::member_problems::migrated_volumes;
-use super::{availability, memory, settings, spread};
+use super::{availability, latency, memory, settings, spread};
 use crate::observation::consistency::Consistency;
 use crate::observation::history::MemberFault;
 use crate::observation::view::EnsembleView;
@@ -33,6 +33,7 @@ pub(super) fn run(
         volumes(context, full_disks),
         // `MemoryHealthy`: the leader refuses writes that add data, or a member was recently killed for lack of memory.
         memory::fault(context),
+        latency::fault(context),
         files(context, decision),
         skipped_restore(context),
         // `VotersSpread`: the loss of one node would end the quorum, or that of one zone if there are at least three.

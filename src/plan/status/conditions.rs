@@ -28,7 +28,7 @@ use crate::reconcilers::{bootstrap, deleted_pvcs, reload, scaling, storage_class
 use crate::step::Step;
 
 /// The conditions that the planner can set, in their order in the status. It sets `BackupHealthy` only during a hibernation.
-const ORDER: [ConditionType; 18] = [
+const ORDER: [ConditionType; 19] = [
     ConditionType::Ready,
     ConditionType::Available,
     ConditionType::Progressing,
@@ -38,6 +38,7 @@ const ORDER: [ConditionType; 18] = [
     ConditionType::MembersConsistent,
     ConditionType::StorageHealthy,
     ConditionType::MemoryHealthy,
+    ConditionType::LatencyHealthy,
     ConditionType::EpochFilesHealthy,
     ConditionType::ScaleAllowed,
     ConditionType::Restored,
@@ -116,9 +117,10 @@ fn while_awake(
         }
         // Absent for a single voter, and while no voter has a node.
         ConditionType::VotersSpread => faulty.or_else(|| spread::healthy(context)),
-        // These exist only while they are false: a restore found data and was skipped, a pod is refused, a key of
+        // These exist only while they are false: writes are slow, a restore found data and was skipped, a pod is refused, a key of
         // `spec.config` has no effect, or a member does not offer the extensions of ClickHouse Keeper.
-        ConditionType::Restored
+        ConditionType::LatencyHealthy
+        | ConditionType::Restored
         | ConditionType::PodsAdmitted
         | ConditionType::SettingsEffective
         | ConditionType::KeeperFlags => faulty,

@@ -1,11 +1,15 @@
 //! Builds the status from what the planner has found, what it remembers, and what the adapter has found while it carried out the
 //! plan. That happens once in each reconcile, and nothing changes the status afterwards.
 
+use std::collections::BTreeSet;
+
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 use zk_crd::{ConditionType, MemberStatus, OrphanedChroot, Reason, ZkEnsembleStatus};
+use zk_member_api::insight::{ClientLoad, LargestSubtree};
 
 use super::finding::{Fault, Finding, Verdict, Verdicts};
+use super::wording::shortened;
 use super::{backup_health, conditions, kinds};
 use crate::agent::AgentReport;
 use crate::membership::MemberId;
@@ -21,6 +25,49 @@ pub struct AdapterFindings {
     pub agent: Option<AgentFinding>,
     /// The result of the last review of the chroots: see [`crate::orphans`].
     pub orphaned_chroots: Vec<OrphanedChroot>,
+    pub culprits: Culprits,
+}
+
+/// Who causes a problem. A member names paths and clients only to a caller with the token, so its server status lacks them.
+#[derive(Clone, Debug, Default)]
+pub struct Culprits {
+    /// While the memory is full.
+    pub largest_subtree: Option<LargestSubtree>,
+    /// While writes are slow.
+    pub flooding_clients: Vec<ClientLoad>,
+}
+
+impl Culprits {
+    /// The detail of the problem with this reason. It has no figures, so that the operator need not publish it again and again.
+    fn explain(&self, reason: Reason) -> Option<String> {
+        /// A client chooses its paths and its user name.
+        const NAME_MAX: usize = 256;
+
+        let named = |what: &str, zk_node: Option<&String>| {
+            let owner = zk_node.and_then(|name| name.split_once('/'));
+            let owner =
+                owner.map(|(namespace, name)| format!(", of the ZkNode {name} in the namespace {namespace}"));
+            format!("{}{}.", shortened(what, NAME_MAX, "..."), owner.unwrap_or_default())
+        };
+        match reason {
+            Reason::MemoryFull => {
+                let LargestSubtree { path, zk_node } = self.largest_subtree.as_ref()?;
+                Some(format!("The largest subtree is {}", named(path, zk_node.as_ref())))
+            }
+            Reason::WritesSlow => {
+                let sentences =
+                    self.flooding_clients.iter().map(|ClientLoad { client, protection, .. }| {
+                        let login = protection.as_ref().and_then(|protection| protection.zk_nodes.first());
+                        format!(
+                            "The flood comes from {}",
+                            named(&client.address, login.map(|login| &login.name))
+                        )
+                    });
+                Some(Vec::from_iter(sentences.collect::<BTreeSet<_>>()).join(" "))
+            }
+            _ => None,
+        }
+    }
 }
 
 /// Why the adapter could not carry out a step or apply an object.
@@ -93,6 +140,12 @@ impl StatusDraft {
 
         if let Some(message) = orphans::describe(&adapter.orphaned_chroots) {
             self.add_fault(&Fault::new(Reason::ChrootOrphaned, message));
+        }
+
+        for finding in &mut self.findings {
+            if let Some(detail) = adapter.culprits.explain(finding.reason) {
+                finding.detail = detail;
+            }
         }
 
         let mut status = memory.stored_in(self.figures);

@@ -99,6 +99,8 @@ pub(super) const fn kind(reason: Reason) -> Option<ProblemKind> {
         Reason::NodeLost => row(Ready, Absence, Urgent, 0),
         Reason::DiskPressure => row(StorageHealthy, Detailed, Urgent, 0),
         Reason::HandshakeFailed => row(Degraded, Detailed, Urgent, 0),
+        // The member has waited for a minute, which no restart or snapshot explains.
+        Reason::WritesSlow => row(LatencyHealthy, Check, Urgent, 0),
         Reason::SecretMissing => row(Degraded, Detailed, Urgent, 0),
         Reason::SecretInvalid => row(Degraded, Detailed, Urgent, 0),
         // This is also the routine state between the operator's request for a certificate and cert-manager's answer.

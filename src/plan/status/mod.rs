@@ -22,6 +22,7 @@ pub mod events;
 mod finding;
 mod kinds;
 pub mod last_copy;
+mod latency;
 pub(crate) mod lost_writes;
 mod member_problems;
 mod members;
@@ -46,7 +47,7 @@ use std::collections::BTreeSet;
 use zk_crd::{Phase, RolloutStatus, ZkEnsembleStatus};
 
 use self::diagnosis::Diagnosis;
-pub use self::draft::{AdapterFindings, AgentFinding, Refusal, StatusDraft};
+pub use self::draft::{AdapterFindings, AgentFinding, Culprits, Refusal, StatusDraft};
 use self::members::count;
 pub(crate) use self::remember::remember;
 use self::wording::percent;

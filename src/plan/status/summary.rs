@@ -83,6 +83,8 @@ fn while_serving(status: &ZkEnsembleStatus) -> (Severity, &'static str) {
 
     if refuses_data {
         (Severity::Bad, "serving, refuses new data")
+    } else if status.is_false(ConditionType::LatencyHealthy) {
+        (Severity::Bad, "serving, slow")
     } else if status.is_true(ConditionType::ReconciliationPaused) {
         (Severity::Busy, "serving, paused")
     } else if status.migration.is_some() {

@@ -6,6 +6,7 @@
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
 use zk_crd::{MemberStatus, NextCommand, Phase, ZkEnsemble, ZkEnsembleStatus};
+use zk_member_api::latency::shown_ms;
 use zk_text::{Plain, table};
 
 use super::summary::Severity;
@@ -18,8 +19,10 @@ const OUTDATED: &str = "the operator has not processed the last change: if this 
 const MISSED: &str = "The operator has not reported that, so the rest is out of date.";
 const CHECK_OPERATOR: &str = "Check that the operator runs:\n    kubectl get pods --all-namespaces -l app.kubernetes.io/name=zk-operator";
 
-const HEADER: [&str; 11] =
-    ["MEMBER", "ID", "ROLE", "EPOCH", "ZXID", "LAG", "DISK", "REVISION", "RESTARTS", "NODE", "STATE"];
+const HEADER: [&str; 14] = [
+    "MEMBER", "ID", "ROLE", "EPOCH", "ZXID", "LAG", "DISK", "WRITE", "FSYNC", "CONNS", "REVISION",
+    "RESTARTS", "NODE", "STATE",
+];
 /// The most characters of a state in the table. The lines above it have the cause.
 const STATE_MAX: usize = 60;
 const OVERVIEW_HEADER: [&str; 5] = ["NAMESPACE", "NAME", "STATE", "SYNCED", "CAUSE"];
@@ -149,7 +152,7 @@ pub fn out_of_date(ensemble: &ZkEnsemble, pods: &[Pod], now: Timestamp) -> Optio
     Some(format!("The operator no longer renews it ({}). {CHECK_OPERATOR}", age(renewed, now)))
 }
 
-fn row(member: &MemberStatus) -> [String; 11] {
+fn row(member: &MemberStatus) -> [String; 14] {
     fn shown<T: ToString>(value: Option<T>) -> String {
         value.map_or_else(|| "-".to_owned(), |value| value.to_string())
     }
@@ -161,6 +164,9 @@ fn row(member: &MemberStatus) -> [String; 11] {
         shown(member.zxid.as_ref()),
         shown(member.lag),
         shown(member.disk.as_ref()),
+        shown(member.write_latency_ms.map(shown_ms)),
+        shown(member.fsync_ms.map(shown_ms)),
+        shown(member.connections),
         Revision::recorded(&member.revision).hash_text().to_owned(),
         member.restarts.to_string(),
         shown(member.node.as_ref()),
@@ -272,16 +278,17 @@ mod tests {
                   { type: Progressing, status: 'True', reason: R, message: 'zoo-0 is not back yet', lastTransitionTime: 2026-01-01T00:00:00Z }],
                 members: [
                   { id: 1, name: zoo-0, state: not answering, revision: abc, restarts: 12 },
-                  { id: 3, name: zoo-2, role: leader, joined: true, state: in sync, revision: abc, epoch: 4, zxid: '0x400000001', lag: 0, disk: 41% }] } }",
+                  { id: 3, name: zoo-2, role: leader, joined: true, state: in sync, revision: abc, epoch: 4, zxid: '0x400000001', lag: 0, disk: 41%,
+                    writeLatencyMs: 2700, fsyncMs: 0, connections: 12 }] } }",
         )
         .expect("an ensemble");
         let expected = "\
 prod/zoo: serving, changing; 2 of 3 voters synced, leader zoo-2, version 0.1.0, fullest disk 41%, memory for data 7%
   zoo-0 is not back yet
   last step: restart zoo-2
-MEMBER  ID  ROLE    EPOCH  ZXID         LAG  DISK  REVISION  RESTARTS  NODE  STATE
-zoo-0   1   -       -      -            -    -     abc       12        -     not answering
-zoo-2   3   leader  4      0x400000001  0    41%   abc       0         -     in sync
+MEMBER  ID  ROLE    EPOCH  ZXID         LAG  DISK  WRITE  FSYNC  CONNS  REVISION  RESTARTS  NODE  STATE
+zoo-0   1   -       -      -            -    -     -      -      -      abc       12        -     not answering
+zoo-2   3   leader  4      0x400000001  0    41%   2.7s   <1ms   12     abc       0         -     in sync
 ";
         assert_eq!(text(&zoo), expected);
         // Fault: text from a member could add lines and control the terminal.

@@ -1,15 +1,18 @@
-"""A disk that hangs when a test says so."""
+"""A disk that hangs or is slow when a test says so."""
 
 import subprocess
 from pathlib import Path
 
 # While the working directory of a member has this file, its fsyncs do not return.
 HANGS = "disk-hangs"
+# While it has this one, each fsync takes 0.4 s longer.
+SLOW = "disk-is-slow"
 SOURCE = f"""
 #include <sys/syscall.h>
 #include <unistd.h>
 int fdatasync(int file) {{
     while (access("{HANGS}", F_OK) == 0) usleep(10000);
+    if (access("{SLOW}", F_OK) == 0) usleep(400000);
     return syscall(SYS_fdatasync, file);
 }}
 """

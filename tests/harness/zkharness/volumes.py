@@ -5,6 +5,7 @@ import inspect
 from collections.abc import Callable, Iterator
 from typing import Self
 
+from .cgroups import ROOT
 from .kubernetes import Namespace, kubectl, machine
 from .servers import wait_until
 
@@ -140,6 +141,21 @@ class Volume:
 
     def empty(self) -> None:
         self.shell(f"rm -f {self.root}/data/filler")
+
+    @contextlib.contextmanager
+    def throttled(self, writes_per_second: int) -> Iterator[None]:
+        """The kernel admits only so many writes of the member's container to the device of this volume."""
+        device = machine("exec", self.node, "findmnt", "-no", "MAJ:MIN", self.root).strip()
+        container = self.namespace.get("pod", self.pod)["status"]["containerStatuses"][0]["containerID"].rpartition("/")[2]
+        is_v1 = (ROOT / "blkio").is_dir()
+        (group,) = (ROOT / "blkio" if is_v1 else ROOT).rglob(f"*{container}*")
+        limit = group / ("blkio.throttle.write_iops_device" if is_v1 else "io.max")
+
+        limit.write_text(f"{device} {writes_per_second}" if is_v1 else f"{device} wiops={writes_per_second}")
+        try:
+            yield
+        finally:
+            limit.write_text(f"{device} 0" if is_v1 else f"{device} wiops=max")
 
     def break_mount(self) -> None:
         """No new pod can mount the volume, as if its disk could not be attached. A pod that runs keeps it."""

@@ -508,6 +508,31 @@ tests:
               description: If the disk keeps filling at this rate, the member will have no free space for new data.
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#diskwillfill
 
+  - name: SlowWrites
+    interval: 1m
+    input_series:
+      # A burst of three minutes, and then a lasting cause.
+      - series: 'member_problem{namespace="prod", ensemble="zoo", member="2", reason="WritesSlow"}'
+        values: '0 1 1 1 0 0 1x5 0'
+      # This member has stopped while it was slow.
+      - series: 'member_problem{namespace="prod", ensemble="other", member="1", reason="WritesSlow"}'
+        values: '1 1 stale'
+      - series: 'zk_ensemble_member_up{namespace="prod", ensemble="other", member="1"}'
+        values: '1 1 0x12'
+    alert_rule_test:
+      - alertname: SlowWrites
+        eval_time: 9m
+      - alertname: SlowWrites
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: warning, namespace: "prod", ensemble: "zoo" }
+            exp_annotations:
+              summary: Writes to ZooKeeper ensemble prod/zoo have been slow for five minutes.
+              description: At one member or more, half of the writes take 250 ms or longer. The command top names the cause.
+              runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#slowwrites
+      - alertname: SlowWrites
+        eval_time: 12m
+
   - name: HighFsyncTime
     interval: 1m
     input_series:

@@ -14,6 +14,7 @@ mod gate;
 mod held_template;
 mod hibernation;
 mod incidents;
+mod latency;
 mod lost_nodes;
 mod lost_writes;
 mod memory;

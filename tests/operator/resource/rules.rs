@@ -143,6 +143,23 @@ fn an_ensemble_has_one_origin_and_keeps_its_ids() {
     }
 }
 
+#[test]
+fn no_edit_makes_members_give_up_their_data_for_a_restore() {
+    let restoring = |replaces: Value| {
+        with(
+            json!({ "bootstrap": { "backup": { "source": { "destinationPath": "s3://b" }, "replaces": replaces } } }),
+        )
+    };
+    check(&[(restoring(json!("a-1")), true), (restoring(json!("../a")), false)]);
+    check_changes(&[
+        (with(json!({})), restoring(json!("a")), false),
+        (restoring(Value::Null), restoring(json!("a")), false),
+        (restoring(json!("a")), restoring(json!("b")), false),
+        (restoring(json!("a")), restoring(json!("a")), true),
+        (restoring(json!("a")), with(json!({})), true),
+    ]);
+}
+
 /// Fault: a sidecar could read the token with which members take orders.
 #[test]
 fn no_pod_may_use_a_secret_of_the_operators() {

@@ -35,7 +35,7 @@ def typed(block: manual.Block) -> str:
 
 def test_a_destructive_command_has_a_block_of_its_own() -> None:
     blocks = [(page, block) for page in PAGES for block in manual.blocks(page)]
-    assert any(page == "tasks/restore.md" and DESTRUCTIVE.search(typed(block)) for page, block in blocks)
+    assert any(page == "tasks/uninstall.md" and DESTRUCTIVE.search(typed(block)) for page, block in blocks)
     mixed = [f"{page}, {block.heading}:\n{block.text}" for page, block in blocks if is_mixed(typed(block))]
     assert not mixed, "Give the destructive commands a step of their own, after the check that makes them safe:\n" + "\n".join(mixed)
 

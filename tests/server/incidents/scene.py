@@ -17,6 +17,7 @@ from urllib.request import Request, urlopen
 from kazoo.client import KazooClient
 from kazoo.interfaces import IAsyncResult
 from zkharness.clients import client
+from zkharness.logins import chroot_request
 from zkharness.ports import free_port
 from zkharness.servers import OURS, Ensemble, Member, server_binary
 
@@ -126,14 +127,23 @@ class Scene:
         assert program == "zk-server"
         return self.text(command, *arguments, target=[], code=code)
 
-    def post(self, member: Member, path: str, body: object, authorization: str | None = f"Bearer {TOKEN}") -> tuple[int, Any]:
+    def get(self, member: Member, path: str) -> str:
+        with urlopen(f"http://{self.admin(member)}{path}", timeout=30) as answer:
+            return str(answer.read().decode())
+
+    def post(self, member: Member, path: str, body: object, authorization: str | None = f"Bearer {TOKEN}", method: str = "POST") -> tuple[int, Any]:
         """The status and the body of an answer of the admin port."""
         headers = {"Content-Type": "application/json"} | ({"Authorization": authorization} if authorization else {})
         try:
-            with urlopen(Request(f"http://{self.admin(member)}{path}", json.dumps(body).encode(), headers), timeout=30) as answer:
+            with urlopen(Request(f"http://{self.admin(member)}{path}", json.dumps(body).encode(), headers, method=method), timeout=30) as answer:
                 return answer.status, json.load(answer)
         except HTTPError as refusal:
             return refusal.code, json.load(refusal)
+
+    def give_chroot(self, user: str, path: str | None = None, **more: object) -> None:
+        """Does what the operator does for a ZkNode. The path is `/USER` by default."""
+        status, answer = self.post(self.ensemble.leader(), "/operator/chroot", chroot_request(path or f"/{user}", f"{user}:{PASSWORD}", **more))
+        assert status == 200, answer
 
     def log(self, part: str) -> list[str]:
         """The lines of all members that contain `part`."""

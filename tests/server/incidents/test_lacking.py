@@ -58,7 +58,7 @@ def test_each_kind_of_client_is_told_apart(stage: Callable[..., Scene], tmp_path
         assert rows(zoo.paste(command("troubleshooting/incidents.md", "--lacking"), code=1)) == [
             ["127.0.0.1", "no", "none", "tls,auth", "1", "0", "server.3"],
             ["127.0.0.1 (digest:crawler)", "no", "unverified", "tls,auth", "1", "0", "server.1"],
-            ["127.0.0.1 (digest:shop)", "no", "ZkNode", "tls", "1", "0", "server.2"],
+            ["127.0.0.1 (digest:shop)", "no", "ZkNode prod/shop", "tls", "1", "0", "server.2"],
             ["127.0.0.1 (digest:shop)", "no", "unverified", "tls,auth", "1", "0", "server.2"],
             ["127.0.0.1 (sasl:kafka)", "no", "SASL", "tls", "1", "0", "server.1"],
             ["127.0.0.1 (x509:CN=web)", "yes", "Certificate", "auth", "1", "0", "server.1"],

@@ -9,7 +9,6 @@ import pytest
 from kazoo.exceptions import QuotaExceededError
 from scene import PASSWORD, Scene, flooding, login
 from zkharness.clients import client
-from zkharness.logins import chroot_request
 from zkharness.manual import command
 from zkharness.servers import wait_until
 
@@ -18,8 +17,7 @@ SHED = "/commands/shed_connections"
 
 def limit(zoo: Scene, user: str, **limits: int) -> None:
     """Does what the operator does for a ZkNode with `spec.limits`."""
-    status, answer = zoo.post(zoo.ensemble.leader(), "/operator/chroot", chroot_request(f"/{user}", f"{user}:{PASSWORD}", limits=limits))
-    assert status == 200, answer
+    zoo.give_chroot(user, limits=limits)
 
     def in_force() -> bool:
         loads = (zoo.post(member, "/insight", {"load": {"millis": 1}})[1]["Ok"] for member in zoo.members)
@@ -34,8 +32,8 @@ def test_top_names_the_client_that_floods_and_its_paths(zoo: Scene) -> None:
             crawler.ensure_path(f"/tables/{number}/log")
         web.get("/tables", watch=lambda _: None)
         with flooding(lambda number: crawler.get_children_async(f"/tables/{number}/log")):
-            first = zoo.paste(command("troubleshooting/incidents.md", "zk-server top --config zoo.cfg --interval")).splitlines()[1]
-            paths = zoo.text("top", "--by", "path", "--interval", "1").splitlines()[1]
+            first = zoo.paste(command("troubleshooting/incidents.md", "zk-server top --config zoo.cfg --interval")).partition("BUSIEST\n")[2].splitlines()[0]
+            paths = zoo.text("top", "--by", "path", "--interval", "1").rpartition("\n\n")[2].splitlines()[1]
             identities = zoo.json("top", "--by", "identity", "--interval", "1")["clients"]
     assert first.startswith("127.0.0.1 (digest:crawler) ") and first.endswith("getChildren /tables/*/log")
     assert paths.split()[1:] == ["getChildren", "/tables/*/log", "127.0.0.1", "(digest:crawler)"]
@@ -59,7 +57,7 @@ def test_over_its_rate_an_application_waits_and_keeps_its_session(zoo: Scene) ->
         rows = zoo.text("limits").splitlines()
         assert [read.get()[0] for read in reads] == [b""] * 250
         assert time.monotonic() - began > 3.5 and states == []
-    (row,) = (row.split() for row in rows if row.split()[:2] == ["/batch", "server.2"])
+    (row,) = (row.split()[1:] for row in rows if row.split()[:3] == ["prod/batch", "/batch", "server.2"])
     assert 30 <= int(row[2]) <= 80 and row[3:5] == ["of", "50"] and int(row[-2]) > 50
 
 

@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::chroot::ApplicationLimits;
+use crate::chroot::{ApplicationLimits, Share};
 use crate::elections::Absence;
+use crate::latency::Latency;
 use crate::states::Role;
 use crate::zxid::Zxid;
 
@@ -54,6 +55,8 @@ pub struct PublicState {
     pub clock_ms: i64,
     pub uptime_ms: u64,
     pub absences: Vec<Absence>,
+    /// As in [`crate::ServerStatus`].
+    pub latency: Option<Latency>,
 }
 
 /// Who is at the other end of a connection.
@@ -71,6 +74,18 @@ pub struct Protection {
     pub tls: bool,
     /// Empty for an anonymous client.
     pub auth: BTreeSet<AuthMethod>,
+    /// Whose passwords it has, with [`AuthMethod::ZkNode`].
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub zk_nodes: BTreeSet<ZkNodeLogin>,
+}
+
+/// A password of a chroot.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct ZkNodeLogin {
+    /// `NAMESPACE/NAME` of the `ZkNode`, or the chroot if its record names none.
+    pub name: String,
+    /// The Secret has a newer password.
+    pub is_previous: bool,
 }
 
 /// A way in which a client has authenticated.
@@ -198,9 +213,31 @@ pub struct Load {
     pub millis: u64,
     pub clients: Vec<ClientLoad>,
     pub paths: Vec<PathLoad>,
-    pub tenants: Vec<TenantLoad>,
+    #[serde(rename = "tenants")]
+    pub applications: Vec<ApplicationLoad>,
+    #[serde(default)]
+    pub shares: Vec<ShareLoad>,
     #[serde(default)]
     pub coverage: Coverage,
+}
+
+impl Load {
+    /// The client that *floods* the member: it causes three quarters of the bytes or of the requests, and these are many.
+    #[must_use]
+    pub fn flooding_client(&self) -> Option<&ClientLoad> {
+        const REQUESTS_PER_SECOND: u64 = 10_000;
+
+        let dominant = |measure: fn(&RequestCounts) -> u64, least_per_second: u64| {
+            let total = self.clients.iter().map(|one| measure(&one.usage)).fold(0, u64::saturating_add);
+            let least = (least_per_second.saturating_mul(self.millis) / 1000).max(total - total / 4).max(1);
+            self.clients.iter().find(|one| measure(&one.usage) >= least)
+        };
+        dominant(
+            |usage| usage.bytes_in.saturating_add(usage.bytes_out),
+            crate::latency::HEAVY_BYTES_PER_SECOND,
+        )
+        .or_else(|| dominant(|usage| usage.reads.saturating_add(usage.writes), REQUESTS_PER_SECOND))
+    }
 }
 
 /// For which of the connections of its time a [`Load`] has the [`Protection`].
@@ -243,11 +280,31 @@ pub struct PathLoad {
     pub requests: u64,
 }
 
-/// One application with limits.
+/// One application with limits, or of a tenant with limits.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct TenantLoad {
+pub struct ApplicationLoad {
     /// Its chroot.
     pub path: String,
+    /// `NAMESPACE/NAME`.
+    pub zk_node: Option<String>,
+    #[serde(flatten)]
+    pub account: AccountLoad,
+}
+
+/// All applications of one tenant together.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ShareLoad {
+    pub share: Share,
+    /// The znodes of its chroots, and the bytes of their data. They are counted only if it has a quota.
+    pub nodes: u64,
+    pub data_bytes: u64,
+    /// None without limits, or without chroots.
+    pub account: Option<AccountLoad>,
+}
+
+/// Limits, and what was used of them.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct AccountLoad {
     pub limits: ApplicationLimits,
     pub requests: u64,
     pub bytes: u64,

@@ -7,15 +7,16 @@ mod scan;
 mod tree;
 
 pub use clients::{
-    AuthMethod, Client, ClientLoad, Connection, ConnectionEnd, Coverage, EndKind, Expiry, HexSessionId, Load,
-    PathLoad, Protection, PublicState, RequestCounts, Sessions, SlowPeriod, SlowPeriodKind, TenantLoad,
+    AccountLoad, ApplicationLoad, AuthMethod, Client, ClientLoad, Connection, ConnectionEnd, Coverage,
+    EndKind, Expiry, HexSessionId, Load, PathLoad, Protection, PublicState, RequestCounts, Sessions,
+    ShareLoad, SlowPeriod, SlowPeriodKind, ZkNodeLogin,
 };
 pub use scan::{Bucket, NODES_MAX, NodeSums, Scan, ScanAsked};
 use serde::{Deserialize, Serialize};
 pub use tree::{
-    AclItem, At, Change, ChangeKind, Changes, ChangesAsked, Data, Deletion, Lifetime, LockNode, Locks,
-    NodeAt, Page, PastAnswer, PastAsked, PastNode, Point, PutBack, PutBackAsked, Size, SizeOrder, SizesAsked,
-    SubtreeSizes,
+    AclItem, At, Change, ChangeKind, Changes, ChangesAsked, Data, Deletion, LargestSubtree, Lifetime,
+    LockNode, Locks, NodeAt, Page, PastAnswer, PastAsked, PastNode, Point, PruneAsked, Pruned, PutBack,
+    PutBackAsked, Size, SizeOrder, SizesAsked, SubtreeSizes,
 };
 
 /// The path on the admin port.
@@ -37,6 +38,12 @@ pub enum Question {
     Shed { count: u64 },
     /// Gives [`PutBack`].
     PutBack(PutBackAsked),
+    /// As [`Self::PutBack`], and existing nodes get their earlier data and ACL.
+    Overwrite(PutBackAsked),
+    /// Gives [`Pruned`].
+    Prune(PruneAsked),
+    /// Gives an optional [`LargestSubtree`].
+    LargestSubtree,
     /// Work that may take long. The caller repeats the question until it is done. The caller chooses `ticket` at random.
     Job { ticket: u64, job: InsightJob },
     /// Gives the next [`Page`] of a deep [`InsightJob::Past`].
@@ -57,18 +64,23 @@ pub enum InsightJob {
     Past(PastAsked),
     /// Gives [`Scan`].
     Scan(ScanAsked),
+    /// Only a backup agent takes this. It restores its backups in memory, or those of the earlier ensemble `uid`, and gives the
+    /// tree as `status.restore` has it. Without `at`, it restores all.
+    Restore { uid: Option<String>, at: Option<At> },
 }
 
 impl InsightJob {
     /// The path that it is about.
     #[must_use]
     pub fn path(&self) -> &str {
-        let (Self::Sizes(SizesAsked { path, .. })
-        | Self::Locks { path }
-        | Self::Scan(ScanAsked { path, .. })
-        | Self::Changes(ChangesAsked { path, .. })
-        | Self::Past(PastAsked { path, .. })) = self;
-        path
+        match self {
+            Self::Sizes(SizesAsked { path, .. })
+            | Self::Locks { path }
+            | Self::Scan(ScanAsked { path, .. })
+            | Self::Changes(ChangesAsked { path, .. })
+            | Self::Past(PastAsked { path, .. }) => path,
+            Self::Restore { .. } => "/",
+        }
     }
 }
 

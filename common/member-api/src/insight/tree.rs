@@ -79,6 +79,14 @@ pub struct SubtreeSizes {
     pub incomplete: Option<String>,
 }
 
+/// The chroot, or the top node without its chroots, that takes the most memory.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LargestSubtree {
+    pub path: String,
+    /// `NAMESPACE/NAME`.
+    pub zk_node: Option<String>,
+}
+
 /// An ephemeral node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LockNode {
@@ -262,6 +270,36 @@ pub struct PutBackAsked {
     pub apply: bool,
 }
 
+/// Asks the leader to delete the nodes that a page lacks. A page covers the paths between its two ends.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct PruneAsked {
+    pub root: String,
+    /// [`Page::more_after`] of the page before, and of this one.
+    pub after: Option<String>,
+    pub until: Option<String>,
+    /// The paths of the page.
+    pub kept: Vec<String>,
+    /// The user knows that `root` is in no chroot.
+    pub outside_chroots: bool,
+    /// False to count all. True deletes at most [`Self::NODES_MAX`].
+    pub apply: bool,
+}
+
+impl PruneAsked {
+    pub const NODES_MAX: u64 = 10_000;
+}
+
+/// What a [`PruneAsked`] has deleted, or would delete.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Pruned {
+    /// The leader's last transaction before that.
+    pub zxid: Zxid,
+    pub deleted: u64,
+    /// Ephemeral nodes, and the nodes above them. They stay, because a lock would otherwise get two holders.
+    pub held: u64,
+    pub first_deleted: Vec<String>,
+}
+
 /// What a page has changed, or would change.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PutBack {
@@ -276,6 +314,11 @@ pub struct PutBack {
     /// The first paths that are created, and the first that are different.
     pub first_created: Vec<String>,
     pub first_different: Vec<String>,
+    /// The existing nodes that get their data or their ACL back, and the first of them.
+    #[serde(default)]
+    pub overwritten: u64,
+    #[serde(default)]
+    pub first_overwritten: Vec<String>,
 }
 
 impl PutBack {
@@ -288,9 +331,12 @@ impl PutBack {
         self.different += more.different;
         self.blocked += more.blocked;
         self.counters += more.counters;
-        for (paths, more) in
-            [(&mut self.first_created, more.first_created), (&mut self.first_different, more.first_different)]
-        {
+        self.overwritten += more.overwritten;
+        for (paths, more) in [
+            (&mut self.first_created, more.first_created),
+            (&mut self.first_different, more.first_different),
+            (&mut self.first_overwritten, more.first_overwritten),
+        ] {
             paths.extend(more);
             paths.truncate(Self::PATHS);
         }

@@ -1,8 +1,6 @@
 //! Counts the requests of a connection for the limits of its application, and for a user who watches the
 //! load.
 
-use std::sync::Arc;
-
 use zk_jute::OpCode;
 
 use super::limits::Arrival;
@@ -40,38 +38,42 @@ impl ClientConn {
 
     /// Finds the application of the connection. If the client `has_logged_in` just now, and that application
     /// has all its sessions, the session ends.
-    pub(super) fn join_tenant(&mut self, has_logged_in: bool) {
-        let tenants = &self.config.limits.tenants;
-        let version = tenants.version();
-        let tenant = self.guest.find(tenants, self.identity.ids(), has_logged_in);
-        let tenant = if self.ending.is_welcome() { tenant } else { None };
+    pub(super) fn join_application(&mut self, has_logged_in: bool) {
+        let applications = &self.config.limits.applications;
+        let version = applications.version();
+        let application = self.guest.find(applications, self.identity.ids(), has_logged_in);
+        let application = if self.ending.is_welcome() { application } else { None };
 
-        if tenant.is_some() || self.flow.has_limiter() {
-            let watch_limit = |tenant: &Arc<super::Tenant>| {
-                tenant.limits().watches.and_then(|most| usize::try_from(most).ok())
-            };
-            self.shared
-                .watches
-                .lock()
-                .set_tenant(self.conn, tenant.as_ref().map(|tenant| (&tenant.name, watch_limit(tenant))));
+        if application.is_some() || self.flow.has_limiter() {
+            let accounts = application.iter().flat_map(|application| &application.accounts);
+            let limits = accounts.map(|account| {
+                (&account.name, account.limits().watches.and_then(|most| usize::try_from(most).ok()))
+            });
+            self.shared.watches.lock().set_accounts(self.conn, limits);
         }
 
         let arrival = if self.session.claimed().is_none() { Arrival::New } else { Arrival::Resumed };
-        let name = tenant.as_ref().map(|tenant| tenant.name.clone()).unwrap_or_default();
-        if !self.flow.join_tenant((tenant, version), has_logged_in.then_some(arrival), self.output.total()) {
+        let name = application.as_ref().map(|application| application.path.clone()).unwrap_or_default();
+        if !self.flow.join_application(
+            (application, version),
+            has_logged_in.then_some(arrival),
+            self.output.total(),
+        ) {
             self.refuse(CloseReason::TooManySessions(name.to_string()), None);
         }
     }
 
-    /// Makes a [guest](super::guest::TenantMembership) count for the application whose chroot this request
+    /// Makes a [guest](super::guest::ApplicationMembership) count for the application whose chroot this request
     /// names. False if that ends the session.
     pub(super) fn count_guest_in_chroot(&mut self, op: i32, body: &[u8]) -> bool {
         if !self.guest.is_listed() {
             return true;
         }
         let path = OpCode::from_i32(op).and_then(|op| first_path(op, body)).unwrap_or_default();
-        if let Some(since_login) = self.guest.visit(&self.config.limits.tenants, self.identity.ids(), path) {
-            self.join_tenant(since_login);
+        if let Some(since_login) =
+            self.guest.visit(&self.config.limits.applications, self.identity.ids(), path)
+        {
+            self.join_application(since_login);
         }
         self.ending.is_welcome()
     }

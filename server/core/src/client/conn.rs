@@ -18,7 +18,7 @@ use super::ending::CloseProgress;
 use super::fifo::Fifo;
 use super::flow::{FlowControl, SocketReading};
 use super::frame::{announced_len, take_frame};
-use super::guest::TenantMembership;
+use super::guest::ApplicationMembership;
 use super::identity::Identity;
 use super::liveness::Liveness;
 use super::long_work::LongReads;
@@ -67,7 +67,7 @@ pub struct ClientConn {
     pub(super) time_slice: TimeSlice,
     pub(super) flow: FlowControl,
     pub(super) identity: Identity,
-    pub(super) guest: TenantMembership,
+    pub(super) guest: ApplicationMembership,
     pub(super) fifo: Fifo,
     pub(super) long_reads: LongReads,
     pub(super) waker: Waker,
@@ -106,7 +106,7 @@ impl ClientConn {
             wire: Wire::default(),
             time_slice: TimeSlice::default(),
             identity: Identity::of(peer_ip),
-            guest: TenantMembership::default(),
+            guest: ApplicationMembership::default(),
             fifo: Fifo::default(),
             long_reads: LongReads::default(),
             waker: Waker::noop().clone(),
@@ -147,9 +147,9 @@ impl ClientConn {
         self.check_lease(now);
         self.connect_if_due(now);
         self.flow.begin_round(now.mono);
-        if self.flow.tenants_version() != self.config.limits.tenants.version() {
+        if self.flow.applications_version() != self.config.limits.applications.version() {
             self.check_chroot_login();
-            self.join_tenant(false);
+            self.join_application(false);
         }
 
         // Answers come before new requests, because they free the memory and the places that those need.

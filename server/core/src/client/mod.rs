@@ -55,8 +55,8 @@ pub use dialect::{keeper_features, why_no_keeper_features};
 pub use frame::{FOUR_LETTER_WORDS, is_four_letter_word};
 pub use inbox::Inbox;
 pub use limits::{
-    ClientLimits, ConnectionRules, ConnectionThrottle, LargeRequests, RequestRules, RequestThrottle,
-    SessionWeights, Tenant, TenantCounts, TenantLimits, TenantSpec, Tenants,
+    Account, AccountCounts, ApplicationSpec, Applications, ClientLimits, ConnectionRules, ConnectionThrottle,
+    LargeRequests, RequestRules, RequestThrottle, SessionWeights,
 };
 pub use long_work::LongWork;
 pub use meter::Metered;

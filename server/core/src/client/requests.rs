@@ -275,7 +275,7 @@ impl ClientConn {
 
         self.shared.watches.lock().set_auth(self.conn, self.session.id(), self.identity.ids());
         self.check_chroot_login();
-        self.join_tenant(true);
+        self.join_application(true);
         Ok(())
     }
 

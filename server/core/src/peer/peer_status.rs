@@ -149,6 +149,7 @@ impl Peer {
                     voter: self.member.members().committed.is_voter(self.member.my_id()),
                     synced: leader.phase == LeaderPhase::Broadcast,
                     last_zxid: self.member.journal.durable(),
+                    round_trip_ms: None,
                 };
                 let voters = &self.member.members().committed;
                 let learners = leader.handlers.values().filter_map(|handler| learner_status(handler, voters));
@@ -184,6 +185,7 @@ fn learner_status(handler: &LearnerHandler, members: &Membership) -> Option<Lear
         synced: handler.state == HandlerState::Serving,
         // `is_forwarding`: its synchronization has begun, and it gets the stream of transactions.
         last_zxid: if handler.is_forwarding() { handler.acked.max(observed(handler)) } else { Zxid::ZERO },
+        round_trip_ms: handler.round_trip_ms(),
     })
 }
 

@@ -323,7 +323,7 @@ impl Relay {
         let Some(mut head) = self.received.get(..head_len) else { return Ok(false) };
         let (len, xid, _, err) = (head.get_i32(), xids.get(&mut head), head.get_i64(), head.get_i32());
         let len = usize::try_from(len).ok().filter(|len| 4 + len >= head_len).ok_or(())?;
-        let (is_handoff, is_event) = (xid == HANDOFF_XID.into(), xid == xid::NOTIFICATION.into());
+        let (is_handoff, is_event) = (xid == i64::from(HANDOFF_XID), xid == i64::from(xid::NOTIFICATION));
         match self.link {
             Link::Relaying if is_handoff => {
                 let Some(frame) = self.take_frame(head_len + WATCHES_MAX, 0)? else { return Ok(false) };

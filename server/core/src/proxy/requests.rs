@@ -96,7 +96,7 @@ impl OpenRequests {
     pub(super) fn answered(&mut self, answer: i64, err: i32) {
         let is_due =
             |open: &&mut OpenRequest| open.op == OpCode::Ping as i32 && !open.passed && open.end <= self.sent;
-        match (answer == xid::PING.into()).then(|| self.open.iter_mut().find(is_due)).flatten() {
+        match (answer == i64::from(xid::PING)).then(|| self.open.iter_mut().find(is_due)).flatten() {
             Some(ping) => ping.passed = true,
             None => self.oldest_answered(answer, err),
         }

@@ -35,6 +35,8 @@ mod read_context;
 mod read_cost;
 mod scrub;
 mod set_watches;
+mod share_table;
+mod shares;
 mod tree_snapshot;
 mod walk;
 
@@ -80,6 +82,8 @@ pub(crate) use quota_roots::QuotaRoots;
 pub use read::process_read;
 pub use read_context::{ReadContext, ReadReply};
 pub(crate) use read_cost::ReadCost;
+pub(crate) use share_table::ShareTable;
+pub use share_table::{AccountLimits, SHARES_NODE, TenantShare, Usage};
 pub use tree_snapshot::TreeBuilder;
 pub use zk_jute::epochs::Fingerprint;
 
@@ -119,6 +123,7 @@ pub struct DataTree {
     /// Some may no longer exist.
     high_counters: PathSet,
     quotas: QuotaRoots,
+    shares: share_table::Shares,
     digest_log: Arc<DigestLog>,
     last_processed: Zxid,
     /// Set while the tree was loaded from a fuzzy snapshot (written by an upstream server under writes) that the log has
@@ -381,6 +386,7 @@ impl DataTree {
             ttl_counts: TtlCounts::default(),
             high_counters: PathSet::default(),
             quotas: QuotaRoots::default(),
+            shares: share_table::Shares::default(),
             digest_log: Arc::default(),
             last_processed: Zxid::ZERO,
             awaited_digest: None,

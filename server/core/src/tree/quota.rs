@@ -11,7 +11,7 @@ use std::sync::Arc;
 use zk_jute::ErrorCode;
 
 use super::quota_roots::QuotaRoots;
-use super::{DataTree, QUOTA_NODE};
+use super::{DataTree, QUOTA_NODE, Usage};
 use crate::znode::path;
 
 const LIMIT_NODE: &str = "zookeeper_limits";
@@ -208,6 +208,8 @@ impl DataTree {
     }
 
     fn add_to_quota(&mut self, path: &str, bytes: i64, nodes: i64) {
+        self.count_for_shares(path, Usage { nodes, bytes });
+
         let Some(root) = self.quota_root(path) else { return };
         let stat = format!("{QUOTA_NODE}{root}/{STAT_NODE}");
         // What cannot be read stays as it is: stored data can have anything there.

@@ -103,6 +103,7 @@ impl TreeBuilder {
             _ => None,
         };
         self.tree.load_quotas();
+        self.tree.load_shares();
         self.tree.load_records();
         Ok(self.tree)
     }

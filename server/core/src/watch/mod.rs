@@ -168,12 +168,14 @@ impl WatchManager {
         self.admit(conn)
     }
 
-    /// Counts the watches of `conn` towards the limit of an application, or of none.
-    pub(crate) fn set_tenant(&mut self, conn: ConnId, tenant: Option<(&Arc<str>, Option<usize>)>) {
-        match tenant {
-            Some((name, limit)) => self.groups.join(conn, name, limit),
-            None => self.groups.leave(conn),
-        }
+    /// Counts the watches of `conn` towards these [accounts](crate::client::Account), each with its name and its limit.
+    pub(crate) fn set_accounts<'a>(
+        &mut self,
+        conn: ConnId,
+        accounts: impl Iterator<Item = (&'a Arc<str>, Option<usize>)>,
+    ) {
+        self.groups.leave(conn);
+        accounts.for_each(|(name, limit)| self.groups.join(conn, name, limit));
     }
 
     /// The watches of one connection in both tables.
@@ -181,8 +183,8 @@ impl WatchManager {
         self.data.len_of(conn) + self.child.len_of(conn)
     }
 
-    /// The same for all connections of an application with limits.
-    pub fn count_of_tenant(&self, name: &str) -> usize {
+    /// The same for all connections of an account.
+    pub fn count_of_account(&self, name: &str) -> usize {
         self.groups.conns(name).map(|conn| self.count_of(conn)).sum()
     }
 

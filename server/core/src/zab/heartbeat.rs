@@ -97,6 +97,10 @@ pub(super) struct PingAnswers {
     granted: Instant,
     /// True if its last answer has said that its disk is slow.
     pub slow: bool,
+    /// The round that is being timed, and when it was sent.
+    timed: Option<(usize, Instant)>,
+    /// How long the last timed round took to be answered.
+    pub round_trip_ms: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -132,6 +136,13 @@ impl PingAnswers {
         CONFIRMED.add(ping, start)
     }
 
+    /// Times the round that was sent last, unless an earlier one still waits for its answer.
+    pub(super) fn start_timer(&mut self, real_now: Instant) {
+        if self.timed.is_none() {
+            self.timed = self.sent.filter(|sent| *sent > self.round).map(|sent| (sent, real_now));
+        }
+    }
+
     /// Takes in the learner's answer to a PING.
     pub(super) fn heard(&mut self, ping: &QuorumPacket, real_now: Instant) {
         let Some(sent) = self.sent else { return };
@@ -139,6 +150,9 @@ impl PingAnswers {
         // A Java learner names the round too, because it returns the additions of a PING. No round counts before it is sent.
         let round = ROUND.read(ping).unwrap_or_default();
         self.round = self.round.max(round.min(sent));
+        if let Some((_, sent_at)) = self.timed.take_if(|(timed, _)| *timed <= self.round) {
+            self.round_trip_ms = Some(real_now.ms_since(sent_at));
+        }
 
         self.slow = SLOW.is_set(ping);
         self.last_answer = CLOCK.read(ping).map(|clock| AnswerTime { sent: clock, received: real_now });

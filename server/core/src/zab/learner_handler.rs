@@ -234,7 +234,13 @@ impl LearnerHandler {
         // The PING also has the keyring, and says whether all voters have the ClickHouse Keeper extensions.
         let ping = ctx.member.telling_secret(ping, self.secret.as_ref());
         let ping = self.answers.sending(ctx.member.telling_extensions(ping), self.lease_start(ctx));
+        self.answers.start_timer(ctx.member.clock.real_now());
         self.send(ping, ctx.out);
+    }
+
+    /// How long a recent PING on its link for data took to be answered.
+    pub(crate) const fn round_trip_ms(&self) -> Option<u64> {
+        self.answers.round_trip_ms
     }
 
     /// Adds an invitation to open a heartbeat link to UPTODATE.

@@ -223,7 +223,7 @@ fn play_all(seeds: impl Iterator<Item = u64>) {
             result.is_err()
         })
         .collect();
-    assert_eq!(failed, [], "seeds that failed");
+    assert_eq!(failed, [0_u64; 0], "seeds that failed");
 }
 
 /// The fault as it was found: a stranger answers a leader that collects epochs, and all go on in an epoch whose zxids are negative.

@@ -15,6 +15,7 @@ mod prep_digest;
 mod prep_keeper;
 mod prep_limits;
 mod prep_multi;
+mod prep_shares;
 mod prep_support;
 mod session_tracker;
 mod space;

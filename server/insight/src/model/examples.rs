@@ -10,7 +10,7 @@ use super::history::{FOLDER, History};
 use super::leader::{create, create_request, delete};
 use super::oracle::within;
 use super::unwatched;
-use crate::{Files, JobProgress, locks, plan, scan, scan_files, sizes};
+use crate::{Existing, Files, JobProgress, locks, plan, scan, scan_files, sizes};
 
 fn files(history: &mut History) -> Files<'_, zk_store::MemDisk> {
     history.snapshot();
@@ -199,7 +199,7 @@ fn large_trees_come_in_pages_and_long_work_can_be_stopped() {
             nodes: second.nodes.clone(),
             apply: true,
         };
-        assert!(plan(&tree, &asked, 1000).is_err(), "{root}");
+        assert!(plan(&tree, &asked, Existing::Keep, 1000).is_err(), "{root}");
     }
 }
 

@@ -4,6 +4,7 @@ mod examples;
 mod history;
 mod leader;
 mod oracle;
+mod replace;
 mod undelete;
 
 use std::collections::BTreeMap;
@@ -48,6 +49,7 @@ struct Seen {
     refusals: u64,
     gaps: u64,
     restored: u64,
+    pruned: u64,
 }
 
 /// The files of a history as a member or a backup sees them.
@@ -132,7 +134,7 @@ impl<'a> View<'a> {
         let state = done.last().map_or(&self.history.origin, |step| &step.state);
         judge_node(&past_subtree, &asked, state)?;
         if asked.deep && state.contains_key(&asked.path) {
-            seen.restored += self.judge_subtree(&past_subtree, &asked.path, state, later)?;
+            self.judge_subtree(&past_subtree, &asked.path, state, later, seen)?;
         }
         Ok(())
     }
@@ -152,14 +154,14 @@ impl<'a> View<'a> {
         !self.history.is_damaged && zxid.is_some_and(|zxid| zxid >= self.history.files("snapshot")[0].0.0)
     }
 
-    /// Returns the number of nodes that came back.
     fn judge_subtree(
         &mut self,
         past_subtree: &PastSubtree,
         root: &str,
         state: &State,
         later: &[Step],
-    ) -> Result<u64, String> {
+        seen: &mut Seen,
+    ) -> Verdict {
         let mut wanted: BTreeMap<&str, Znode> = state
             .iter()
             .filter(|(path, _)| within(path, root))
@@ -188,8 +190,10 @@ impl<'a> View<'a> {
             require!(goes_on, "a wrong page after {}: {rest:?}", page.nodes[last].path);
         }
         let parent_counter = past_subtree.past().parent_counter;
-        Undelete { root, parent_counter, nodes: &page.nodes, wanted: &wanted }
-            .judge(&self.history.leader.tree, &mut self.rng)
+        let undelete = Undelete { root, parent_counter, nodes: &page.nodes, wanted: &wanted };
+        seen.restored += undelete.judge(&self.history.leader.tree, &mut self.rng)?;
+        seen.pruned += undelete.judge_replacement(&self.history.leader.tree, &mut self.rng)?;
+        Ok(())
     }
 }
 
@@ -229,12 +233,16 @@ fn run(seeds: u64) -> Result<Seen, String> {
 }
 
 #[test]
-fn the_past_is_right_or_refused_and_undelete_overwrites_nothing() {
+fn the_past_is_right_or_refused_and_undelete_changes_only_what_it_is_asked_to() {
     let seeds = std::env::var("ZK_MODEL_SEEDS").map_or(SEEDS, |seeds| seeds.parse().unwrap());
     let seen = run(seeds).unwrap();
     println!("{seen:?}");
     assert!(
-        seen.answers > 5 * seeds && seen.refusals > seeds && seen.restored > seeds && seen.gaps > 0,
+        seen.answers > 5 * seeds
+            && seen.refusals > seeds
+            && seen.restored > seeds
+            && seen.pruned > seeds
+            && seen.gaps > 0,
         "{seen:?}"
     );
 }
@@ -247,6 +255,9 @@ fn the_oracle_catches_each_mutant() {
         (Mutant::GapIsIgnored, "a wrong point"),
         (Mutant::CounterIsLost, "a number repeats"),
         (Mutant::CounterComesLate, "until a later multi"),
+        (Mutant::PruneIgnoresPageEnd, "existed then"),
+        (Mutant::PruneDeletesEphemerals, "belongs to a session"),
+        (Mutant::AclIsNotPutBack, "is not as it was"),
     ] {
         zk_mutants::activate(Some(mutant.name()));
         let why = run(SEEDS).expect_err(&format!("{mutant:?} was not caught"));

@@ -11,9 +11,9 @@ use zk_member_api::insight::{PastNode, PutBack, PutBackAsked};
 use super::leader::{Leader, OPEN, create};
 use super::oracle::{State, Znode, above, within};
 use super::{Verdict, require};
-use crate::plan;
+use crate::{Existing, plan};
 
-const SESSION: i64 = 99;
+pub(super) const SESSION: i64 = 99;
 
 pub(super) struct Undelete<'a> {
     pub root: &'a str,
@@ -23,7 +23,7 @@ pub(super) struct Undelete<'a> {
     pub wanted: &'a BTreeMap<&'a str, Znode>,
 }
 
-fn next_number(leader: &mut Leader, directory: &str) -> i32 {
+pub(super) fn next_number(leader: &mut Leader, directory: &str) -> i32 {
     let request = create(&format!("{}/probe-", directory.trim_end_matches('/')), 2);
     let Txn::Create { path, .. } = leader.ask(SESSION, &request).txn else { panic!("{request:?} failed") };
     path[path.len() - 10..].parse().unwrap()
@@ -36,7 +36,10 @@ impl Undelete<'_> {
         leader.ask(SESSION, &OPEN);
         let before = leader.state();
         if above(self.root).is_some_and(|parent| !before.contains_key(parent)) {
-            require!(plan(tree, &self.asked(self.nodes), 1000).is_err(), "a plan without the parent");
+            require!(
+                plan(tree, &self.asked(self.nodes), Existing::Keep, 1000).is_err(),
+                "a plan without the parent"
+            );
             return Ok(0);
         }
         let first = self.run(&mut leader, rng.random_range(0..4), rng)?;
@@ -64,7 +67,7 @@ impl Undelete<'_> {
         Ok(created)
     }
 
-    fn asked(&self, nodes: &[PastNode]) -> PutBackAsked {
+    pub(super) fn asked(&self, nodes: &[PastNode]) -> PutBackAsked {
         let (root, parent_counter) = (self.root.to_owned(), self.parent_counter);
         PutBackAsked { root, parent_counter, nodes: nodes.to_vec(), apply: true }
     }
@@ -73,8 +76,10 @@ impl Undelete<'_> {
     fn run(&self, leader: &mut Leader, mut multis: usize, rng: &mut ChaCha8Rng) -> Result<PutBack, String> {
         let (mut done, mut before) = (PutBack::default(), leader.state());
         for page in self.nodes.chunks(rng.random_range(1..12)) {
-            let plan = plan(&leader.tree, &self.asked(page), rng.random_range(100..2000))?;
-            for (multi, counts) in plan.multis {
+            let plan = plan(&leader.tree, &self.asked(page), Existing::Keep, rng.random_range(100..2000))?;
+            for (requests, counts) in plan.batches {
+                let [multi] = <[_; 1]>::try_from(requests)
+                    .map_err(|requests| format!("{requests:?} is no single multi"))?;
                 let Some(left) = multis.checked_sub(1) else { return Ok(done) };
                 let failed = leader.ask(SESSION, &multi).txn.failed_multi();
                 require!(failed.is_none(), "{multi:?} fails: {failed:?}");

@@ -4,18 +4,21 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use zk_core::client::{Tenant, TenantCounts, TenantLimits};
+use zk_core::client::{Account, AccountCounts};
 use zk_core::input::DiskHeadroom;
 use zk_core::peer_status::{PeerStatus, Resync, Role};
+use zk_core::tree::{DataTree, TenantShare, Usage};
 use zk_jute::SessionId;
-use zk_member_api::ApplicationLimits;
+use zk_member_api::Share;
 use zk_member_api::insight::{
-    ClientLoad, Coverage, HexSessionId, Load, PublicState, Reply, Sessions, TenantLoad, Unanswered,
+    AccountLoad, ApplicationLoad, ClientLoad, Coverage, HexSessionId, Load, PublicState, Reply, Sessions,
+    ShareLoad, Unanswered,
 };
 
 use crate::admin::context::Admin;
 use crate::admin::member::role;
-use crate::admin::operator::chroot_record::chroot_logins;
+use crate::admin::operator::chroot_record::{chroot_logins, claimants};
+use crate::admin::operator::shares::{account_name, api_limits};
 use crate::clock::{millis, wall_ms};
 use crate::load::Window;
 
@@ -72,15 +75,11 @@ pub(super) async fn state(admin: &Admin) -> PublicState {
             .members
             .committed()
             .map_or(vec![id], |members| members.members.keys().map(|id| id.0).collect()),
-        connections: admin
-            .connections
-            .all()
-            .iter()
-            .filter(|view| view.was_accepted() && !view.is_shed())
-            .count() as u64,
+        connections: admin.connections.with_session(),
         clock_ms: wall_ms(),
         uptime_ms: admin.clock.uptime_ms(),
         absences: admin.record.absences(usize::MAX),
+        latency: Some(admin.latency()),
     }
 }
 
@@ -95,27 +94,28 @@ pub(super) fn sessions(admin: &Admin, ids: Vec<HexSessionId>) -> Sessions {
 }
 
 /// The counts of one window.
-pub(super) struct Counted {
+pub(in crate::admin) struct Counted {
     span: Duration,
     window: Window,
     /// With their counts at its begin and at its end.
-    tenants: Vec<(Arc<Tenant>, TenantCounts, TenantCounts)>,
+    accounts: HashMap<Arc<str>, (Arc<Account>, AccountCounts, AccountCounts)>,
 }
 
-pub(super) async fn count(admin: &Admin, span: Duration) -> Reply<Counted> {
-    let before: Vec<_> =
-        admin.limits.tenants.all().into_values().map(|tenant| (tenant.counts(), tenant)).collect();
+pub(in crate::admin) async fn count(admin: &Admin, span: Duration) -> Reply<Counted> {
+    let accounts = admin.limits.applications.accounts().into_values();
+    let before: Vec<_> = accounts.map(|account| (account.counts(), account)).collect();
     let began = Instant::now();
     let window = admin.viewers.watch(span.min(WINDOW_MAX)).await;
     let window = window.ok_or_else(|| Unanswered::NotHere("too many users watch its load".to_owned()))?;
-    let tenants =
-        before.into_iter().map(|(before, tenant)| (tenant.clone(), before, tenant.counts())).collect();
-    Ok(Counted { span: began.elapsed(), window, tenants })
+    let at_end = |(before, account): (_, Arc<Account>)| {
+        (account.name.clone(), (account.clone(), before, account.counts()))
+    };
+    Ok(Counted { span: began.elapsed(), window, accounts: before.into_iter().map(at_end).collect() })
 }
 
 impl Counted {
     /// Adds the connections and the watches as they are now.
-    pub(super) fn load(self, admin: &Admin) -> Load {
+    pub(in crate::admin) fn load(self, admin: &Admin) -> Load {
         let mut clients: HashMap<_, ClientLoad> = HashMap::new();
         for (client, usage) in &self.window.clients {
             clients.entry(client.clone()).or_default().usage = *usage;
@@ -129,19 +129,10 @@ impl Counted {
             load.watches +=
                 view.info().map_or(0, |info| admin.shared.watches.lock().count_of(info.conn)) as u64;
         }
-        let tenant = |(tenant, before, after): &(Arc<Tenant>, TenantCounts, TenantCounts)| {
-            let TenantLimits { requests_per_second, bytes_per_second, watches, sessions } = tenant.limits();
-            TenantLoad {
-                path: tenant.name.to_string(),
-                limits: ApplicationLimits { requests_per_second, bytes_per_second, watches, sessions },
-                requests: after.requests - before.requests,
-                bytes: after.bytes - before.bytes,
-                delayed: after.delayed - before.delayed,
-                watches: admin.shared.watches.lock().count_of_tenant(&tenant.name) as u64,
-                sessions: after.sessions,
-            }
-        };
-        let logins = chroot_logins(&admin.tree());
+
+        let tree = admin.tree();
+        let (applications, shares) = (self.applications(admin, &tree), self.shares(admin, &tree));
+        let logins = chroot_logins(&tree);
         Load {
             millis: millis(self.span),
             clients: clients
@@ -154,7 +145,40 @@ impl Counted {
                 .collect(),
             paths: self.window.paths(&logins),
             coverage: if self.window.is_cut { Coverage::Cut } else { Coverage::All },
-            tenants: self.tenants.iter().map(tenant).collect(),
+            applications,
+            shares,
         }
+    }
+
+    fn account(&self, admin: &Admin, name: &str) -> Option<AccountLoad> {
+        let (account, before, after) = self.accounts.get(name)?;
+        Some(AccountLoad {
+            limits: api_limits(account.limits()),
+            requests: after.requests - before.requests,
+            bytes: after.bytes - before.bytes,
+            delayed: after.delayed - before.delayed,
+            watches: admin.shared.watches.lock().count_of_account(name) as u64,
+            sessions: after.sessions,
+        })
+    }
+
+    fn applications(&self, admin: &Admin, tree: &DataTree) -> Vec<ApplicationLoad> {
+        let load = |(path, zk_node): (String, _)| {
+            Some(ApplicationLoad { account: self.account(admin, &path)?, path, zk_node })
+        };
+        claimants(tree).into_iter().filter_map(load).collect()
+    }
+
+    fn shares(&self, admin: &Admin, tree: &DataTree) -> Vec<ShareLoad> {
+        let load = |(share, used): (&TenantShare, Usage)| {
+            let TenantShare { namespace, path, nodes_max, bytes_max, limits, .. } = share.clone();
+            ShareLoad {
+                share: Share { namespace, path, nodes_max, bytes_max, limits: api_limits(limits) },
+                nodes: used.nodes.unsigned_abs(),
+                data_bytes: used.bytes.unsigned_abs(),
+                account: self.account(admin, &account_name(share)),
+            }
+        };
+        tree.shares().map(load).collect()
     }
 }

@@ -46,6 +46,7 @@ pub(super) fn ask(admin: Arc<Admin>, ticket: u64, job: InsightJob) -> Reply<Valu
                 Ok(JobOutput::of(past_subtree?, asked))
             }
             InsightJob::Scan(asked) => scan(&admin, asked, &polite),
+            InsightJob::Restore { .. } => Err(Unanswered::NotHere("it has no backups".to_owned())),
         }
     })
 }

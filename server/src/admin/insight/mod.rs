@@ -2,8 +2,9 @@
 //!
 //! The answers have data, session ids and addresses. So all but the state need the token, or the control socket.
 
-mod clients;
+pub(super) mod clients;
 mod jobs;
+mod largest;
 mod put_back;
 
 use std::sync::Arc;
@@ -20,6 +21,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 use tracing::{info, warn};
+use zk_insight::Existing;
 use zk_member_api::insight::{PATH, Question, Reply, Unanswered};
 
 use self::put_back::Asker;
@@ -107,7 +109,16 @@ async fn answer(admin: &Arc<Admin>, asker: &Asker, body: &[u8]) -> Reply<Value> 
             info!(caller = asker.ip.as_deref().unwrap_or(asker.user), connections = shed, "connections shed");
             Ok(json!(shed))
         }
-        Question::PutBack(asked) => put_back::run(admin, asker, asked).await.map(|counts| json!(counts)),
+        Question::PutBack(asked) => {
+            put_back::run(admin, asker, asked, Existing::Keep).await.map(|counts| json!(counts))
+        }
+        Question::Overwrite(asked) => {
+            put_back::run(admin, asker, asked, Existing::Overwrite).await.map(|counts| json!(counts))
+        }
+        Question::Prune(asked) => put_back::prune(admin, asker, asked).await.map(|counts| json!(counts)),
+        Question::LargestSubtree => {
+            blocking(Box::new(|admin| Ok(json!(largest::largest_subtree(&admin.tree()))))).await
+        }
         Question::Job { ticket, job } => blocking(Box::new(move |admin| jobs::ask(admin, ticket, job))).await,
         Question::Page { ticket, after } => {
             blocking(Box::new(move |admin| admin.job_slot.page(ticket, after.as_deref()))).await

@@ -1,5 +1,5 @@
 //! `POST /operator/chroot`: carries out the writes that bring the subtree of one application to its wanted state.
-//! `GET /operator/chroots` lists the records.
+//! `GET /operator/chroots` lists the records. `PUT /operator/shares` sets the shares of the tenants.
 
 use std::time::Duration;
 
@@ -9,12 +9,13 @@ use tokio::time::timeout;
 use tracing::warn;
 use zk_core::tree::CHROOTS_NODE;
 use zk_jute::ErrorCode;
-use zk_member_api::{ChrootAnswer, ChrootRecord, ChrootRequest};
+use zk_member_api::{ChrootAnswer, ChrootRecord, ChrootRequest, Share};
 
 use super::chroot_record::{Record, are_planted, records};
 use super::chroot_writes::{Writes, planted, writes};
 use super::refusal::{Authorized, OperatorRefusal, require_serving};
 use super::session::InternalSession;
+use super::shares;
 use crate::admin::context::Admin;
 use crate::clock::wall_ms;
 
@@ -37,9 +38,26 @@ pub(super) async fn change(
     // A walk over a large subtree must not hold up the probes on this thread.
     let writes = spawn_blocking(move || writes(&tree, &request, &rules, wall_ms())).await;
     let writes = writes.map_err(OperatorRefusal::unavailable)?.map_err(OperatorRefusal::invalid)?;
+    answer(&admin, writes).await
+}
+
+pub(super) async fn set_shares(
+    Authorized(admin): Authorized,
+    Json(wanted): Json<Vec<Share>>,
+) -> Result<Json<ChrootAnswer>, OperatorRefusal> {
+    require_serving(&admin).await?;
+    remove_planted(&admin).await?;
+
+    // The reconciles of several `ZkNode`s send the same list at the same time, and all but one would lose the race.
+    let _turn = admin.shares_turn.lock().await;
+    let rest = shares::writes(&admin.tree(), wanted).map_err(OperatorRefusal::unavailable)?;
+    answer(&admin, Writes { rest, ..Writes::default() }).await
+}
+
+async fn answer(admin: &Admin, writes: Writes) -> Result<Json<ChrootAnswer>, OperatorRefusal> {
     let changes = writes.record.len() + writes.rest.len() + writes.acls.len();
     if changes > 0 {
-        let written = timeout(LIMIT, carry_out(&admin, &writes)).await;
+        let written = timeout(LIMIT, carry_out(admin, &writes)).await;
         written.map_err(|_| OperatorRefusal::unavailable("the ensemble did not answer in time"))??;
     }
     Ok(Json(ChrootAnswer { changes, state: writes.state }))

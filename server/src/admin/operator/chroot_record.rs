@@ -2,14 +2,14 @@
 //!
 //! The record is a znode, so that a restore brings it back when the resource and its Secret are lost.
 
-use std::collections::HashSet;
+use std::collections::HashMap;
 
 use serde::{Deserialize, Serialize};
-use zk_core::tree::{CHROOTS_NODE, DataTree, EphemeralType, Node, chroot_record};
+use zk_core::tree::{CHROOTS_NODE, DataTree, Node, chroot_record};
 use zk_core::znode::path::is_under;
 use zk_jute::consts::perms;
 use zk_jute::records::Acl;
-use zk_member_api::insight::PastNode;
+use zk_member_api::insight::{PastNode, ZkNodeLogin};
 use zk_member_api::{ApplicationLimits, ChrootRecord, Claimant, Holder, PasswordState};
 
 /// Earlier identities that a record holds.
@@ -69,7 +69,7 @@ impl Record {
 
     /// The record of `path`, whatever became of the node.
     pub(super) fn of_path(tree: &DataTree, path: &str) -> Option<Self> {
-        directory(tree)?;
+        tree.chroots_directory()?;
         serde_json::from_slice(tree.node(&chroot_record(path))?.data()?).ok()
     }
 
@@ -186,9 +186,13 @@ impl Record {
             PasswordState::Revoked
         };
 
-        let creator = self.creator.filter(|creator| creator != UNNAMED);
-        let claimant = self.holder.as_ref().map(|holder| holder.name.clone()).or(creator);
-        ChrootRecord { path, claimant, holder: self.holder, passwords }
+        ChrootRecord { path, claimant: self.claimant().map(str::to_owned), holder: self.holder, passwords }
+    }
+
+    /// `NAMESPACE/NAME` of the holder, or else of the creator.
+    pub(super) fn claimant(&self) -> Option<&str> {
+        let creator = self.creator.as_deref().filter(|creator| *creator != UNNAMED);
+        self.holder.as_ref().map(|holder| holder.name.as_str()).or(creator)
     }
 
     /// True if the time is over for the passwords from before the record.
@@ -226,22 +230,16 @@ pub(super) fn closed() -> Vec<Acl> {
     vec![Acl { perms: 0, ..Acl::open() }]
 }
 
-/// The directory of the records, if it has been closed since its creation: then only super users have created its children. Under a
-/// Java leader, any client could create that directory.
-fn directory(tree: &DataTree) -> Option<Node<'_>> {
-    let is_closed = |node: &Node<'_>| node.stat().aversion == 0 && tree.acl(*node)[..] == closed()[..];
-    tree.node(CHROOTS_NODE)
-        .filter(|node| is_closed(node) && matches!(node.ephemeral_type(), EphemeralType::Void))
-}
-
 /// True if a client may have written what stands in the place of the records.
 pub(super) fn are_planted(tree: &DataTree) -> bool {
-    tree.node(CHROOTS_NODE).is_some() && directory(tree).is_none()
+    tree.node(CHROOTS_NODE).is_some() && tree.chroots_directory().is_none()
 }
 
 /// The path of each chroot, and the node of its record.
 pub(in crate::admin) fn records(tree: &DataTree) -> impl Iterator<Item = (String, Node<'_>)> {
-    let names = directory(tree).into_iter().flat_map(|records| records.child_names());
+    let names = tree.chroots_directory().into_iter().flat_map(|records| records.child_names());
+    // The shares of the tenants are in the same directory.
+    let names = names.filter(|name| name.starts_with("%2F"));
     let path = |name: &str| name.replace("%2F", "/").replace("%25", "%");
     names.filter_map(move |name| Some((path(name), tree.node(&format!("{CHROOTS_NODE}/{name}"))?)))
 }
@@ -257,20 +255,35 @@ pub(crate) fn chroots_of(tree: &DataTree, identity: &str) -> Vec<String> {
     records(tree).filter_map(with_login).collect()
 }
 
+/// The path of each chroot, and its record.
+pub(super) fn parsed(tree: &DataTree) -> impl Iterator<Item = (String, Record)> {
+    records(tree).filter_map(|(path, node)| Some((path, serde_json::from_slice(node.data()?).ok()?)))
+}
+
+/// The path of each chroot, and the [claimant](Record::claimant) in its record.
+pub(in crate::admin) fn claimants(tree: &DataTree) -> HashMap<String, Option<String>> {
+    parsed(tree).map(|(path, record)| (path, record.claimant().map(str::to_owned))).collect()
+}
+
 /// The `digest` identities for which [`chroots_of`] finds a chroot.
-pub(in crate::admin) fn chroot_logins(tree: &DataTree) -> HashSet<String> {
-    let mut logins = HashSet::new();
-    for record in records(tree).filter_map(|(_, node)| serde_json::from_slice::<Record>(node.data()?).ok()) {
-        logins.extend(record.logins().map(str::to_owned));
+pub(in crate::admin) fn chroot_logins(tree: &DataTree) -> HashMap<String, ZkNodeLogin> {
+    let mut logins = HashMap::new();
+    for (path, record) in parsed(tree) {
+        let name = record.claimant().unwrap_or(&path);
+        for id in record.logins() {
+            logins.insert(
+                id.to_owned(),
+                ZkNodeLogin { name: name.to_owned(), is_previous: id != record.owner },
+            );
+        }
     }
     logins
 }
 
 /// Gives the permissions of each expired password to the present one, before `undelete` brings these nodes back.
 pub(in crate::admin) fn replace_expired(tree: &DataTree, nodes: &mut [PastNode]) {
-    let parsed = records(tree)
-        .filter_map(|(path, node)| Some((path, serde_json::from_slice::<Record>(node.data()?).ok()?)));
-    for (root, record) in parsed.filter(|(_, record)| record.previous.iter().any(|previous| previous.expired))
+    for (root, record) in
+        parsed(tree).filter(|(_, record)| record.previous.iter().any(|previous| previous.expired))
     {
         let inside = nodes.iter_mut().filter(|node| node.path == root || is_under(&node.path, &root));
         let is_expired =

@@ -136,9 +136,8 @@ fn ensure(tree: &DataTree, chroot: &Chroot, rules: &Rules, now_ms: i64) -> Resul
     record.hand_to(acl[0].id.id.to_string(), now_ms, period_ms);
     record.pass_to(chroot.claimant.holder.clone());
     record.limits = chroot.limits;
-    let guests = acl[1..]
-        .iter()
-        .filter(|entry| chroot.limits.is_some() && ["digest", "sasl", "x509"].contains(&&*entry.id.scheme));
+    // The limits of its tenant apply to them too.
+    let guests = acl[1..].iter().filter(|entry| ["digest", "sasl", "x509"].contains(&&*entry.id.scheme));
     record.guests = guests.map(|entry| (entry.id.scheme.to_string(), entry.id.id.to_string())).collect();
     let namesakes_expired = record.unrecorded_expired(now_ms, period_ms);
     let identities = Identities { record: &record, listed: &acl[1..], namesakes_expired };

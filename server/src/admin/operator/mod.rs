@@ -1,6 +1,7 @@
 //! `/operator/*` on the admin port: what the operator needs for backups, migrations and applications. All but `source`
 //! need the token of `admin.actsTokenFile`.
 
+pub(crate) mod applications;
 mod chroot;
 mod chroot_identities;
 mod chroot_quota;
@@ -10,14 +11,14 @@ mod log;
 pub(super) mod refusal;
 mod seed;
 pub(super) mod session;
+pub(super) mod shares;
 mod source;
-pub(crate) mod tenants;
 mod tree_writes;
 
 use std::sync::Arc;
 
 use axum::Router;
-use axum::routing::{get, post};
+use axum::routing::{get, post, put};
 
 use super::context::Admin;
 
@@ -28,5 +29,6 @@ pub(super) fn router() -> Router<Arc<Admin>> {
         .route("/operator/log", get(log::segment))
         .route("/operator/position", get(log::position))
         .route("/operator/seed", post(seed::install))
+        .route("/operator/shares", put(chroot::set_shares))
         .route("/operator/source", get(source::look))
 }

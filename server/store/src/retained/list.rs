@@ -13,7 +13,7 @@ use crate::config::StoreConfig;
 use crate::disk::Disk;
 use crate::error::StoreError;
 use crate::files;
-use crate::names::{CUT, DAMAGED, KEPT, Layout, QUARANTINE, is_leftover};
+use crate::names::{CUT, DAMAGED, KEPT, Layout, QUARANTINE, REPLACED, is_leftover};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum RetainedKind {
@@ -23,7 +23,7 @@ pub enum RetainedKind {
     Quarantine,
     /// The end of a log that a leader lacked.
     Cut,
-    /// A damaged log, or a configuration of another member.
+    /// A damaged log, a configuration of another member, or the data before a restore.
     Other,
 }
 
@@ -60,6 +60,8 @@ pub(super) fn classify(name: &str) -> Option<NameClass> {
         (RetainedKind::Kept, "a history that the ensemble went on without", true)
     } else if name.starts_with(QUARANTINE) {
         (RetainedKind::Quarantine, "the data before a resync", true)
+    } else if name.starts_with(REPLACED) {
+        (RetainedKind::Other, "the data before a restore in place", true)
     } else if name.starts_with(CUT) || name.starts_with("cut.") {
         (RetainedKind::Cut, "the end of a log that a leader lacked", true)
     } else if name.starts_with(DAMAGED) || name.starts_with("damaged.") {

@@ -6,6 +6,7 @@
 //! | `kept-*`          | a history that the ensemble went on without | `keep.rs`, `resync_end.rs` |
 //! | `cut-ZXID`        | the end of a log that a leader lacked       | `keep.rs`                  |
 //! | `damaged-ZXID`    | a damaged log that a repair has replaced    | `damaged.rs`               |
+//! | `replaced-ID`     | the data before a restore in place          | `replaced.rs`              |
 //!
 //! If `version-2` is a link or a mount point, quarantines and kept histories are inside it, so that they stay on its disk
 //! (`relocate.rs`).
@@ -23,5 +24,6 @@ pub(crate) mod list;
 pub(crate) mod manifest;
 pub(crate) mod quarantine;
 mod relocate;
+pub(crate) mod replaced;
 mod resync_end;
 mod take_back;

@@ -92,7 +92,7 @@ fn move_files<D: Disk>(disk: &D, from: &Path, to: &Path) -> Result<(), StoreErro
 
 /// The names in `dir` that are no directories. Directories stay where they are: they are retained data, or belong to the file
 /// system, as `lost+found` does.
-fn files_in<D: Disk>(disk: &D, dir: &Path) -> Result<Vec<String>, StoreError> {
+pub(super) fn files_in<D: Disk>(disk: &D, dir: &Path) -> Result<Vec<String>, StoreError> {
     let mut found = Vec::new();
     for name in files::list(disk, dir)? {
         let path = dir.join(&name);

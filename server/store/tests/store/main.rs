@@ -20,6 +20,7 @@ mod operations;
 mod quarantine_headroom;
 mod read_only_files;
 mod recovery;
+mod replaced;
 mod resync;
 mod second_faults;
 mod self_check;

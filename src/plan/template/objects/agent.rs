@@ -14,8 +14,8 @@ use zk_crd::{StoreSpec, ZkEnsembleSpec};
 use super::pod::{
     REVISION, SECRET_MODE, container_security_context, merge, revision_of_pod, security_context,
 };
-use super::{Component, DesiredState, Manifest, generated_secrets, labels};
-use crate::agent::{AgentJob, AgentTask, LOG_VOLUME, PORT, SECRETS, TASK_VARIABLE, VOLUME};
+use super::{Component, DesiredState, Manifest, config_map, generated_secrets, labels};
+use crate::agent::{AgentJob, AgentTask, LOG_VOLUME, ORIGIN, PORT, SECRETS, TASK_VARIABLE, VOLUME};
 use crate::layout::TOKEN_KEY;
 use crate::template::fnv::Fnv;
 use crate::template::secrets::{AUTHORITY, CERTIFICATE, quorum_authority_secret, quorum_secret};
@@ -110,7 +110,11 @@ fn pod_spec(desired_state: &DesiredState<'_>, image: &str, job: &AgentJob) -> Va
     let of_agent = &ensemble.spec.backup_agent;
     let of_members = &ensemble.spec.pod_template;
 
-    let sources = secret_sources(ensemble.name(), tls_files(desired_state), job);
+    let mut sources = secret_sources(ensemble.name(), tls_files(desired_state), job);
+    if matches!(job, AgentJob::Backup { .. }) {
+        let items = json!([{ "key": ORIGIN, "path": ORIGIN }]);
+        sources.push(json!({ "configMap": { "name": super::origin::origin_name(ensemble.name()), "optional": true, "items": items } }));
+    }
     let mut volumes =
         vec![json!({ "name": SECRETS, "projected": { "defaultMode": SECRET_MODE, "sources": sources } })];
     let mut mounts =

@@ -1,4 +1,4 @@
-//! The ConfigMaps of an ensemble. There are three kinds:
+//! The ConfigMaps for members and clients. There are three kinds:
 //!
 //! - `NAME-REVISION` has the `zoo.cfg` of one revision. So a pod from an old template finds settings that fit it. Only the
 //!   settings that running members reload change in it.

@@ -17,6 +17,7 @@ mod labels;
 mod load_balancer;
 mod network_policy;
 mod normal_form;
+mod origin;
 mod ownerless;
 mod pod;
 mod pod_monitor;
@@ -48,6 +49,7 @@ pub use self::labels::{
 pub use self::load_balancer::BalancerStep;
 pub(crate) use self::network_policy::is_called_by_old_servers;
 pub use self::normal_form::normal_form;
+pub use self::origin::origin_name;
 pub use self::ownerless::{has_labels_of, was_made_for};
 pub use self::pod::{CONTAINER, REVISION, admin_secret, grace_seconds, has_administrator, revision_of_pod};
 pub use self::pod_monitor::POD_MONITOR;
@@ -120,6 +122,7 @@ impl DesiredState<'_> {
         ];
 
         manifests.extend(config_map::client_ca(self));
+        manifests.extend(origin::manifest(self));
         if let Some(body) = disruption_budget::body(self) {
             manifests.push(self.manifest::<PodDisruptionBudget>(name, body));
         }

@@ -54,9 +54,12 @@ fn is_policy_of_operator(ensemble: &ZkEnsemble, object: &ObjectMeta) -> bool {
     settings.enabled == Some(true) || label(object, labels::POLICY_FOR).is_some()
 }
 
-/// Whether the ConfigMap called `name` is that with the members, that with the CA, or that of the revision in its label.
+/// Whether the ConfigMap called `name` is that with the members, the CA or the origin, or that of the revision in its label.
 fn is_config_map_of(ensemble: &str, name: &str, object: &ObjectMeta) -> bool {
-    if name == config_map::members_name(ensemble) || name == config_map::client_ca_name(ensemble) {
+    if [config_map::members_name, config_map::client_ca_name, super::origin::origin_name]
+        .iter()
+        .any(|of| of(ensemble) == name)
+    {
         return true;
     }
     let Some(revision) = label(object, config_map::REVISION_LABEL) else { return false };

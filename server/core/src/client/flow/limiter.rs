@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::client::limits::{Arrival, Tenant};
+use crate::client::limits::{Application, Arrival};
 use crate::time::Instant;
 
 /// The answer to a quick read has about so many bytes at most.
@@ -10,8 +10,8 @@ const READ_BYTES: u64 = 4 << 10;
 
 /// It counts as a session of the application until it is dropped.
 #[derive(Debug)]
-pub(super) struct TenantLimiter {
-    pub tenant: Arc<Tenant>,
+pub(super) struct ApplicationLimiter {
+    pub application: Arc<Application>,
     /// Not paid for yet.
     requests: u64,
     bytes: u64,
@@ -23,19 +23,21 @@ pub(super) struct TenantLimiter {
     pub at_once: usize,
 }
 
-impl TenantLimiter {
+impl ApplicationLimiter {
     /// `None` if the application has all its sessions.
-    pub(super) fn take(tenant: Arc<Tenant>, arrival: Arrival, output: u64) -> Option<Self> {
-        let limits = tenant.limits();
-        let rates = [limits.requests_per_second, limits.bytes_per_second.map(|rate| rate / READ_BYTES)];
-        let rate = rates.into_iter().flatten().min();
+    pub(super) fn take(application: Arc<Application>, arrival: Arrival, output: u64) -> Option<Self> {
+        let limits = application.accounts.iter().map(|account| account.limits());
+        let rates = limits.flat_map(|limits| {
+            [limits.requests_per_second, limits.bytes_per_second.map(|rate| rate / READ_BYTES)]
+        });
+        let rate = rates.flatten().min();
         let at_once =
             rate.and_then(|rate| usize::try_from(rate / 1000).ok()).map_or(usize::MAX, |count| count.max(1));
 
-        if !tenant.enter(arrival) {
+        if !application.enter(arrival) {
             return None;
         }
-        Some(Self { tenant, requests: 0, bytes: 0, output, waits_until: None, at_once })
+        Some(Self { application, requests: 0, bytes: 0, output, waits_until: None, at_once })
     }
 
     pub(super) const fn count(&mut self, bytes: usize) {
@@ -54,7 +56,7 @@ impl TenantLimiter {
             return;
         }
 
-        let next = self.tenant.pay(requests, bytes, now);
+        let next = self.application.pay(requests, bytes, now);
         // If events began a wait too, a stream of them could keep the connection from its pings for ever.
         if requests > 0 && next > now {
             self.waits_until = Some(next.min(now.plus_ms(longest_ms)));
@@ -62,8 +64,8 @@ impl TenantLimiter {
     }
 }
 
-impl Drop for TenantLimiter {
+impl Drop for ApplicationLimiter {
     fn drop(&mut self) {
-        self.tenant.leave();
+        self.application.leave();
     }
 }

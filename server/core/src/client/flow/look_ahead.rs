@@ -11,8 +11,8 @@ use crate::time::Instant;
 /// The bytes of input up to which one connection reads on.
 const INPUT_MIN: usize = 16 << 10;
 const INPUT_MAX: usize = 1 << 20;
-/// The sessions of a [tenant](crate::client::Tenant) share these bytes, within the two bounds above.
-const INPUT_OF_A_TENANT: usize = 4 << 20;
+/// The sessions of an application share these bytes, within the two bounds above.
+const INPUT_OF_AN_APPLICATION: usize = 4 << 20;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct LookAhead {
@@ -24,11 +24,11 @@ pub(super) struct LookAhead {
 }
 
 impl LookAhead {
-    /// The bytes of input up to which a connection reads on. `tenant_sessions` is `None` without a tenant.
-    pub(super) fn input_max(tenant_sessions: Option<u64>) -> usize {
+    /// The bytes of input up to which a connection reads on. `application_sessions` is `None` without an application.
+    pub(super) fn input_max(application_sessions: Option<u64>) -> usize {
         let share =
-            |sessions: u64| INPUT_OF_A_TENANT / usize::try_from(sessions).unwrap_or(usize::MAX).max(1);
-        tenant_sessions.map_or(INPUT_MIN, |sessions| share(sessions).clamp(INPUT_MIN, INPUT_MAX))
+            |sessions: u64| INPUT_OF_AN_APPLICATION / usize::try_from(sessions).unwrap_or(usize::MAX).max(1);
+        application_sessions.map_or(INPUT_MIN, |sessions| share(sessions).clamp(INPUT_MIN, INPUT_MAX))
     }
 
     /// Takes up to `pings_max` pings out of `input`. Further ones stay, and are answered in their turn.

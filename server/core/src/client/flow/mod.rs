@@ -15,11 +15,11 @@ use zk_jute::OpCode;
 
 use self::credit::Credit;
 pub(super) use self::delay::{Delay, SocketReading};
-use self::limiter::TenantLimiter;
+use self::limiter::ApplicationLimiter;
 use self::look_ahead::LookAhead;
 use super::ClientConfig;
 use super::fifo::{Fifo, WriteGate};
-use super::limits::{Arrival, LimitShare, Tenant};
+use super::limits::{Application, Arrival, LimitShare};
 use super::stats::ConnStats;
 use crate::config::Timing;
 use crate::pool::Pool;
@@ -55,9 +55,9 @@ pub(super) struct FlowControl {
     /// Requests taken since all were answered.
     taken_in_round: usize,
     share: LimitShare,
-    limiter: Option<Box<TenantLimiter>>,
+    limiter: Option<Box<ApplicationLimiter>>,
     /// The version of the table from which `limiter` is.
-    tenants_version: u64,
+    applications_version: u64,
     backs_off_until: Option<Instant>,
     catches_up_for_login: bool,
     ahead: Option<LookAhead>,
@@ -73,7 +73,7 @@ impl FlowControl {
             taken_in_round: 0,
             share: LimitShare::of(config.limits.clone()),
             limiter: None,
-            tenants_version: 0,
+            applications_version: 0,
             backs_off_until: None,
             catches_up_for_login: false,
             ahead: None,
@@ -225,30 +225,30 @@ impl FlowControl {
         if refused { WriteGate::Refuse } else { WriteGate::Send }
     }
 
-    pub(super) const fn tenants_version(&self) -> u64 {
-        self.tenants_version
+    pub(super) const fn applications_version(&self) -> u64 {
+        self.applications_version
     }
 
     pub(super) const fn has_limiter(&self) -> bool {
         self.limiter.is_some()
     }
 
-    /// Makes the connection one of `tenant`, from the table of `version`. `login` is set if the client has
+    /// Makes the connection one of `application`, from the table of `version`. `login` is set if the client has
     /// just logged in, and `output` is its total of bytes. False if the application has all its sessions.
-    pub(super) fn join_tenant(
+    pub(super) fn join_application(
         &mut self,
-        (tenant, version): (Option<Arc<Tenant>>, u64),
+        (application, version): (Option<Arc<Application>>, u64),
         login: Option<Arrival>,
         output: u64,
     ) -> bool {
-        self.tenants_version = version;
-        let before = self.limiter.take().map(|limiter| limiter.tenant.clone());
-        let Some(tenant) = tenant else { return true };
+        self.applications_version = version;
+        let before = self.limiter.take().map(|limiter| limiter.application.clone());
+        let Some(application) = application else { return true };
 
         // A further login to the same application is no new session, so the limit of sessions does not apply.
-        let stays = before.is_some_and(|before| Arc::ptr_eq(&before, &tenant));
+        let stays = before.is_some_and(|before| before.path == application.path);
         let arrival = if stays { Arrival::Present } else { login.unwrap_or(Arrival::Present) };
-        self.limiter = TenantLimiter::take(tenant, arrival, output).map(Box::new);
+        self.limiter = ApplicationLimiter::take(application, arrival, output).map(Box::new);
 
         // Otherwise a login again and again would be free.
         if login.is_some() {
@@ -264,7 +264,7 @@ impl FlowControl {
         }
     }
 
-    /// See [`TenantLimiter::pay`].
+    /// See [`ApplicationLimiter::pay`].
     pub(super) fn pay(&mut self, output: u64, now: Instant, longest_ms: u64) {
         if let Some(limiter) = &mut self.limiter {
             limiter.pay(output, now, longest_ms);
@@ -299,7 +299,7 @@ impl FlowControl {
         ping_len: usize,
         most: usize,
     ) -> Vec<Bytes> {
-        let sessions = || self.limiter.as_ref().map(|limiter| limiter.tenant.counts().sessions);
+        let sessions = || self.limiter.as_ref().map(|limiter| limiter.application.sessions());
         if most == 0 || input.len() >= LookAhead::input_max(sessions()) {
             self.ahead = None;
             return Vec::new();

@@ -4,19 +4,19 @@
 //!
 //! Connections import this folder, and the server creates what it holds.
 
+mod applications;
 mod connections;
 mod large;
 mod requests;
-mod tenants;
 
 use std::sync::Arc;
 
+pub use applications::{Account, AccountCounts, ApplicationSpec, Applications};
+pub(super) use applications::{Application, Arrival};
 pub use connections::{ConnectionRules, ConnectionThrottle, SessionWeights};
 pub use large::LargeRequests;
 use parking_lot::RwLock;
 pub use requests::{RequestRules, RequestThrottle};
-pub(super) use tenants::Arrival;
-pub use tenants::{Tenant, TenantCounts, TenantLimits, TenantSpec, Tenants};
 
 /// All of them.
 #[derive(Debug, Default)]
@@ -28,8 +28,8 @@ pub struct ClientLimits {
     pub requests: Option<RequestThrottle>,
     /// `largeRequestThreshold`.
     pub large: Option<LargeRequests>,
-    /// `spec.limits` of each `ZkNode`.
-    pub tenants: Tenants,
+    /// `spec.limits` of each `ZkNode`, and the `limits` of each tenant.
+    pub applications: Applications,
 }
 
 /// What one connection uses of the limits. It is released when this is dropped.

@@ -257,7 +257,7 @@ fn a_request_beyond_the_places_at_the_core_waits_with_everything_behind_it() {
     assert_eq!(rig.sent(), [3], "an answer makes a place");
     assert!(!rig.conn.waits_for_place());
     rig.reply(2, 0, Response::Empty);
-    assert_eq!(rig.sent(), [], "a write waits for the read before it");
+    assert_eq!(rig.sent(), [0; 0], "a write waits for the read before it");
     rig.reply(3, 0, Response::Empty);
     assert_eq!((rig.sent(), rig.xids()), (vec![5], vec![1, 2, 3, 4]));
     assert_eq!(rig.conn.take_tally().waits, 1);
@@ -291,7 +291,7 @@ fn what_waited_too_long_is_refused_in_order_and_a_close_never() {
     assert_eq!(rig.sent(), [1, 2]);
     rig.now.mono = rig.now.mono.plus_ms(51);
     rig.reply(1, 0, Response::Empty);
-    assert_eq!(rig.sent(), []);
+    assert_eq!(rig.sent(), [0; 0]);
     rig.reply(2, 0, Response::Empty);
     assert_eq!(rig.sent(), [5]);
     let codes: Vec<(i32, i32)> = rig.packets().iter().map(error_of).collect();

@@ -6,10 +6,11 @@ use zk_jute::ErrorCode;
 
 use super::*;
 use crate::client::flow::Delay;
-use crate::client::{ClientLimits, RequestRules, RequestThrottle, TenantLimits};
+use crate::client::{ClientLimits, RequestRules, RequestThrottle};
 use crate::config::Timing;
 use crate::pool::PoolReservation;
 use crate::shared::Service;
+use crate::tree::AccountLimits;
 
 /// The timeout of the session is 10 s.
 const WAIT_MS: u64 = 1_400;
@@ -50,7 +51,7 @@ fn delayed(delay: Delay) -> (Rig, Option<PoolReservation>) {
         }
         Delay::Place => (1..=2).for_each(|xid| rig.send(xid, &set("/"))),
         Delay::RateLimit => {
-            rig.limit(Some(TenantLimits { bytes_per_second: Some(1), ..TenantLimits::default() }));
+            rig.limit(Some(AccountLimits { bytes_per_second: Some(1), ..AccountLimits::default() }));
             rig.log_in("app");
             (1..=2).for_each(|xid| rig.send(xid, &get("/", false)));
         }

@@ -111,7 +111,7 @@ fn a_read_waits_for_the_events_that_it_saw_and_a_write_behind_it_waits_too() {
     let creates = (0..500).map(|n| (OpCode::Create as i32, create_txn(&format!("/{n}"))));
     rig.apply(OpCode::Multi, Txn::Multi(creates.collect()));
     rig.drive();
-    assert_eq!(rig.sent(), [], "the answer to the sync could overtake the read");
+    assert_eq!(rig.sent(), [0; 0], "the answer to the sync could overtake the read");
     let xids: Vec<i32> = rig.all_packets().iter().map(xid_of).collect();
     assert_eq!(xids, [vec![1, 2], vec![-1; 500], vec![3]].concat());
     assert_eq!((rig.sent(), rig.shared.backlog.bytes()), (vec![4], 0));

@@ -1,5 +1,6 @@
 //! A connection with the real tree and watches behind it; the core is played by [`Rig::apply`] and pushed messages.
 
+mod applications;
 mod bounds;
 mod chroots;
 mod delays;
@@ -12,7 +13,6 @@ mod order;
 mod pipelining;
 mod requests;
 mod sharing;
-mod tenants;
 
 use std::sync::Arc;
 

@@ -146,10 +146,12 @@ impl Overlay {
         if self.log.is_empty() {
             self.digest = tree.digest();
         }
-        if self.enforce_quota {
-            self.pending
-                .follow(tree.quota_roots(), self.log.iter().map(|change| (&*change.path, change.growth)));
-        }
+        let quotas = self.enforce_quota.then(|| tree.quota_roots());
+        self.pending.follow(
+            quotas,
+            tree.share_table(),
+            self.log.iter().map(|change| (&*change.path, change.growth)),
+        );
     }
 
     /// The counted bytes of the tree after everything outstanding.
@@ -173,6 +175,11 @@ impl Overlay {
     /// Nodes and bytes that outstanding changes add to the quota that covers `path`.
     pub(super) fn in_quota_of(&self, path: &str) -> (i64, i64) {
         self.pending.in_quota_of(path)
+    }
+
+    /// What outstanding changes add to the chroots of tenants.
+    pub(super) fn in_shares(&self) -> &[crate::tree::Usage] {
+        self.pending.in_shares()
     }
 
     pub(super) fn len(&self) -> usize {

@@ -15,7 +15,7 @@ use crate::pipeline::auth::fixup_acl;
 use crate::pipeline::counter;
 use crate::pipeline::path::{parent_for_create, parent_for_delete, validate};
 use crate::tree::{
-    CHROOTS_NODE, CONFIG_NODE, CONTAINER_OWNER, EphemeralType, check_quota_node, chroot_record,
+    CHROOTS_NODE, CONFIG_NODE, CONTAINER_OWNER, EphemeralType, Usage, check_quota_node, chroot_record,
 };
 use crate::znode::{SharedAcl, check_acl, path};
 
@@ -290,13 +290,12 @@ impl PrepStep<'_> {
         before: usize,
         nodes: i64,
     ) -> Result<(), ErrorCode> {
-        if !self.rules.enforce_quota {
-            return Ok(());
-        }
         let bytes = data.map_or(0, Bytes::len) as i64 - before as i64;
-        self.tree.check_quota(path, (nodes, bytes), self.overlay.in_quota_of(path)).inspect_err(|_| {
-            *self.over_quota = path::top(path).map(Arc::from);
-        })
+        let mut verdict = self.tree.check_shares(path, Usage { nodes, bytes }, self.overlay.in_shares());
+        if verdict.is_ok() && self.rules.enforce_quota {
+            verdict = self.tree.check_quota(path, (nodes, bytes), self.overlay.in_quota_of(path));
+        }
+        verdict.inspect_err(|_| *self.over_quota = path::top(path).map(Arc::from))
     }
 
     /// Only the server and super users write the records of chroots, whatever the ACL of `/zookeeper` is.

@@ -6,8 +6,9 @@ use rand_chacha::ChaCha8Rng;
 use zk_jute::ErrorCode;
 
 use super::*;
-use crate::client::{CloseReason, TenantLimits, TenantSpec};
+use crate::client::{ApplicationSpec, CloseReason};
 use crate::pipeline::auth::authenticate;
+use crate::tree::AccountLimits;
 
 const TIMEOUT_MS: u64 = 10_000;
 const REFUSED: i32 = ErrorCode::QuotaExceeded as i32;
@@ -18,7 +19,7 @@ const BYTES_MAX: u64 = DATA_BYTES as u64 + 120;
 
 impl Rig {
     /// A member with the node `/n`, at which the user `app` has these limits.
-    fn member(limits: TenantLimits) -> Self {
+    fn member(limits: AccountLimits) -> Self {
         let mut rig = Self::connected();
         rig.create("/n");
         let data = Some(vec![0; DATA_BYTES].into());
@@ -27,12 +28,37 @@ impl Rig {
         rig
     }
 
-    pub(super) fn limit(&self, limits: Option<TenantLimits>) {
+    pub(super) fn limit(&self, limits: Option<AccountLimits>) {
         let config = &self.conn.config;
         let ids = authenticate("digest", b"app:secret", [10, 0, 0, 1].into(), &config.rules).unwrap();
         let guests = authenticate("digest", b"guest:secret", [10, 0, 0, 1].into(), &config.rules).unwrap();
         let (path, logins) = ("/app".to_owned(), vec![ids[0].id.to_string()]);
-        config.limits.tenants.set(limits.map(|limits| TenantSpec { path, logins, guests, limits }));
+        let spec = |limits| ApplicationSpec { accounts: vec![(path.clone(), limits)], path, logins, guests };
+        config.limits.applications.set(limits.map(spec));
+    }
+
+    /// A member at which the users `app` and `twin` have no limits of their own, and share those of a tenant.
+    fn with_tenant(limits: AccountLimits) -> Self {
+        let rig = Self::member(AccountLimits::default());
+        let config = &rig.conn.config;
+        let spec = |user: &str| {
+            let ids = authenticate(
+                "digest",
+                format!("{user}:secret").as_bytes(),
+                [10, 0, 0, 1].into(),
+                &config.rules,
+            );
+            let path = format!("/{user}");
+            let accounts = vec![(path.clone(), AccountLimits::default()), ("team".to_owned(), limits)];
+            ApplicationSpec {
+                path,
+                logins: vec![ids.unwrap()[0].id.to_string()],
+                guests: Vec::new(),
+                accounts,
+            }
+        };
+        config.limits.applications.set(["app", "twin"].map(spec));
+        rig
     }
 
     /// Another connection of the same member, which logs in.
@@ -161,7 +187,7 @@ fn over_a_rate_requests_wait_in_order_and_sessions_live() {
         let bytes_per_second =
             (requests_per_second.is_none() || rng.random_bool(0.3)).then(|| rng.random_range(1..60) * 1000);
         let mut member =
-            Rig::member(TenantLimits { requests_per_second, bytes_per_second, ..TenantLimits::default() });
+            Rig::member(AccountLimits { requests_per_second, bytes_per_second, ..AccountLimits::default() });
         // An application that was idle for long has no larger burst.
         member.now.mono = member.now.mono.plus_ms(60_000);
         let conns = rng.random_range(1..7);
@@ -207,7 +233,7 @@ fn over_a_rate_requests_wait_in_order_and_sessions_live() {
 
 #[test]
 fn pings_never_begin_a_wait_and_the_end_of_a_limit_ends_it() {
-    let member = Rig::member(TenantLimits { requests_per_second: Some(1), ..TenantLimits::default() });
+    let member = Rig::member(AccountLimits { requests_per_second: Some(1), ..AccountLimits::default() });
     let mut rig = member.client(0, "app");
     (0..10).for_each(|_| rig.send(-2, &Request::Ping));
     assert_eq!(rig.xids(), [-2; 10]);
@@ -223,7 +249,7 @@ fn the_connections_of_an_application_share_its_watches() {
     for seed in 0..20 {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let limit = rng.random_range(0..12);
-        let member = Rig::member(TenantLimits { watches: Some(limit as u64), ..TenantLimits::default() });
+        let member = Rig::member(AccountLimits { watches: Some(limit as u64), ..AccountLimits::default() });
         let mut clients: Vec<_> = (0..3).map(|number| member.client(number, "app")).collect();
         let (mut other, mut held) = (member.client(3, "other"), std::collections::BTreeSet::new());
         for step in 4..200 {
@@ -253,30 +279,30 @@ fn the_connections_of_an_application_share_its_watches() {
                     held.extend(fits.then_some((place, path)));
                 }
             }
-            assert_eq!(member.shared.watches.lock().count_of_tenant("/app"), held.len(), "seed {seed}");
+            assert_eq!(member.shared.watches.lock().count_of_account("/app"), held.len(), "seed {seed}");
         }
     }
 }
 
 #[test]
 fn a_client_that_reconnects_keeps_watches_beyond_the_limit_and_gets_no_more() {
-    let member = Rig::member(TenantLimits { watches: Some(2), ..TenantLimits::default() });
+    let member = Rig::member(AccountLimits { watches: Some(2), ..AccountLimits::default() });
     let mut rig = member.client(0, "app");
     assert_eq!(rig.watch("/a"), NO_NODE);
     let exist = vec!["/b".into(), "/c".into()];
     rig.send(-8, &Request::SetWatches { relative_zxid: 0, data: Vec::new(), exist, child: Vec::new() });
-    assert_eq!((rig.only_reply().2, member.shared.watches.lock().count_of_tenant("/app")), (0, 3));
+    assert_eq!((rig.only_reply().2, member.shared.watches.lock().count_of_account("/app")), (0, 3));
     for request in [get("/n", true), Request::AddWatch { path: "/n".into(), mode: 1 }] {
         rig.send(1, &request);
         assert_eq!(rig.only_reply().2, REFUSED);
     }
-    member.limit(Some(TenantLimits { watches: Some(4), ..TenantLimits::default() }));
+    member.limit(Some(AccountLimits { watches: Some(4), ..AccountLimits::default() }));
     assert_eq!([rig.watch("/d"), rig.watch("/e")], [NO_NODE, REFUSED]);
 }
 
 #[test]
 fn only_a_new_session_beyond_the_limit_is_closed() {
-    let sessions = |most| TenantLimits { sessions: Some(most), ..TenantLimits::default() };
+    let sessions = |most| AccountLimits { sessions: Some(most), ..AccountLimits::default() };
     let member = Rig::member(sessions(2));
     let (mut first, mut second) = (member.client(0, "app"), member.client(1, "app"));
     assert!(member.client(2, "app").is_refused());
@@ -298,7 +324,7 @@ fn only_a_new_session_beyond_the_limit_is_closed() {
 /// Fault: it was closed at each login, renewed its session with each attempt, and so kept its locks without service.
 #[test]
 fn a_session_that_moves_here_keeps_its_place() {
-    let member = Rig::member(TenantLimits { sessions: Some(1), ..TenantLimits::default() });
+    let member = Rig::member(AccountLimits { sessions: Some(1), ..AccountLimits::default() });
     let password = Bytes::copy_from_slice(&member.conn.config.passwords.give(SESSION));
     let resumption = ConnectRequest { session_id: SESSION.0, password, ..connect_request() };
     let mut moved: Vec<_> = (0..10).map(|number| member.client_with(number, "app", &resumption)).collect();
@@ -307,7 +333,7 @@ fn a_session_that_moves_here_keeps_its_place() {
 
 #[test]
 fn a_ping_passes_waiting_requests_and_a_client_without_pings_loses_its_connection() {
-    let member = Rig::member(TenantLimits { requests_per_second: Some(10), ..TenantLimits::default() });
+    let member = Rig::member(AccountLimits { requests_per_second: Some(10), ..AccountLimits::default() });
     let mut rig = member.client(0, "app");
     (1..=3000).for_each(|xid| rig.send(xid, &get("/missing", false)));
     let (mut answered, mut pinged) = (rig.xids(), rig.now.mono);
@@ -333,7 +359,8 @@ fn a_ping_passes_waiting_requests_and_a_client_without_pings_loses_its_connectio
 /// Fault: a login of `spec.acl` had no limits. A limit for it everywhere would let one application slow another.
 #[test]
 fn a_guest_counts_from_its_first_request_in_the_chroot_on() {
-    let member = Rig::member(TenantLimits { watches: Some(1), sessions: Some(1), ..TenantLimits::default() });
+    let member =
+        Rig::member(AccountLimits { watches: Some(1), sessions: Some(1), ..AccountLimits::default() });
     let (mut guest, mut second, mut stranger) =
         (member.client(1, "guest"), member.client(2, "guest"), member.client(3, "other"));
     assert_eq!(["/application", "/elsewhere"].map(|path| second.watch(path)), [NO_NODE; 2]);
@@ -341,4 +368,18 @@ fn a_guest_counts_from_its_first_request_in_the_chroot_on() {
     assert_eq!(["/app/a", "/app/b"].map(|path| stranger.watch(path)), [NO_NODE; 2]);
     second.send(1, &Request::Exists { path: "/app".into(), watch: false });
     assert!(second.is_refused());
+}
+
+#[test]
+fn the_applications_of_a_tenant_share_its_sessions_and_watches() {
+    let member =
+        Rig::with_tenant(AccountLimits { sessions: Some(2), watches: Some(3), ..AccountLimits::default() });
+    let (mut app, mut twin) = (member.client(1, "app"), member.client(2, "twin"));
+
+    assert!(member.client(3, "app").is_refused());
+    assert_eq!(member.conn.config.limits.applications.accounts()["/app"].counts().sessions, 1);
+
+    let watches = [app.watch("/a"), twin.watch("/b"), twin.watch("/c"), app.watch("/d"), twin.watch("/e")];
+    assert_eq!(watches, [NO_NODE, NO_NODE, NO_NODE, REFUSED, REFUSED]);
+    assert_eq!(member.client(4, "stranger").watch("/f"), NO_NODE);
 }

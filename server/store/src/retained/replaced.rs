@@ -1,0 +1,52 @@
+//! Empties a member for a restore in place. Its files move to `replaced-ID`, which only a person deletes.
+//!
+//! The member stays configured with the id of that restore, so the marker file `restore-id` records that it has made room. The
+//! marker is written last, and each step before it can be repeated, so a crash only makes the next start go on.
+
+use super::list::classify;
+use super::relocate;
+use crate::config::StoreConfig;
+use crate::disk::Disk;
+use crate::error::StoreError;
+use crate::files;
+use crate::names::{Layout, MY_ID, REPLACED, RESTORE_ID};
+
+/// Leaves the directories as those of a new member, once for each `id`. Returns the name of the retained data, if there was any.
+/// With `keeps_my_id`, the file `myid` stays.
+///
+/// # Errors
+/// A file cannot be moved or written. No file is lost.
+pub fn make_room_for_restore<D: Disk>(
+    disk: &D,
+    cfg: &StoreConfig,
+    id: &str,
+    keeps_my_id: bool,
+) -> Result<Option<String>, StoreError> {
+    let layout = Layout::new(cfg);
+    let marker = layout.data_root.join(RESTORE_ID);
+    if files::read_small(disk, &marker)?.is_some_and(|done| done.trim() == id) {
+        return Ok(None);
+    }
+
+    let name = format!("{REPLACED}{id}");
+    let retained = layout.in_quarantine(disk, &name);
+    for (dir, target) in layout.data_dirs().iter().zip(&retained.data_dirs()) {
+        relocate::move_out(disk, dir, target)?;
+    }
+
+    // The files beside `version-2` are about the old data too, such as its list of members, a fence or a resync.
+    let had_data = files::exists(disk, &retained.snap_dir)?;
+    if had_data {
+        for file in relocate::files_in(disk, &layout.data_root)? {
+            let stays = file == RESTORE_ID || file == MY_ID && keeps_my_id || classify(&file).is_some();
+            if !stays {
+                files::rename(disk, &layout.data_root.join(&file), &retained.snap_dir.join(&file))?;
+            }
+        }
+        files::sync_dir(disk, &retained.snap_dir)?;
+        files::sync_dir(disk, &layout.data_root)?;
+    }
+
+    files::write_small(disk, &marker, id)?;
+    Ok(had_data.then_some(name))
+}
