@@ -6,7 +6,7 @@ use std::net::{TcpStream, ToSocketAddrs as _};
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Context as _, anyhow, bail};
+use anyhow::{Context as _, bail};
 use serde_json::json;
 use tokio_rustls::rustls::StreamOwned;
 use zk_member_api::insight::{PublicState, Question, Reply};
@@ -34,7 +34,7 @@ pub fn print(config: &Config, as_json: bool, out: &mut dyn Write) -> anyhow::Res
         .or(config.protection.secure_client_port.as_ref())
         .context("the configuration has no client port")?;
     let host = if address.is_wildcard() { "localhost" } else { &address.host };
-    let answer = ask(host, address.port, secure);
+    let answer = ask(config, host, address.port, secure);
     // Probes look for words such as `leader` on standard output, so the reason goes only into the error.
     let verdict = if answer.is_ok() { "It does not serve clients" } else { "It is probably not running" };
     let mode = answer.and_then(|mode| mode.with_context(|| with_members(config, why_not_serving(config))));
@@ -100,7 +100,7 @@ fn why_not_serving(config: &Config) -> String {
 }
 
 /// The line with the mode. None if the server answers and does not serve.
-fn ask(host: &str, port: u16, secure: bool) -> anyhow::Result<Option<String>> {
+fn ask(config: &Config, host: &str, port: u16, secure: bool) -> anyhow::Result<Option<String>> {
     let mut connected = Err(io::ErrorKind::AddrNotAvailable.into());
     for address in (host, port).to_socket_addrs()? {
         connected = connected.or_else(|_: io::Error| TcpStream::connect_timeout(&address, TIMEOUT));
@@ -110,10 +110,18 @@ fn ask(host: &str, port: u16, secure: bool) -> anyhow::Result<Option<String>> {
     if !secure {
         return mode(socket);
     }
-    let client = config::client::load(None, vec!["client.secure=true".to_owned()]).map_err(|faults| {
-        let faults: Vec<String> = faults.iter().map(ToString::to_string).collect();
-        anyhow!("put the TLS settings of a client into CLIENT_JVMFLAGS: {}", faults.join("; "))
-    })?;
+
+    let client = match config::client::load(None, vec!["client.secure=true".to_owned()]) {
+        Ok(client) => client,
+        Err(faults) => {
+            // The server's own user, as in a probe of its container, needs no certificate to learn the mode.
+            if let Ok(Ok(state)) = public_state(config) {
+                return Ok(state.synced.then(|| format!("{MODE}{}", state.role)));
+            }
+            let faults: Vec<String> = faults.iter().map(ToString::to_string).collect();
+            bail!("put the TLS settings of a client into CLIENT_JVMFLAGS: {}", faults.join("; "));
+        }
+    };
     let connection = TlsClient::load(&client.tls.context("no TLS settings")?)?.connect(&mut socket, host)?;
     mode(StreamOwned::new(connection, socket))
 }

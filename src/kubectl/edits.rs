@@ -66,7 +66,10 @@ pub(super) fn restart(now: Timestamp) -> AnnotationEdit {
 /// Stops the operator's steps, or allows them again.
 pub(super) fn pause(ensemble: &ZkEnsemble, on: bool) -> AnnotationEdit {
     let told = if on {
-        format!("the operator takes no steps until you run {}", hint(ensemble, "resume"))
+        format!(
+            "the operator takes no steps, and ends no password of a ZkNode, until you run {}",
+            hint(ensemble, "resume")
+        )
     } else {
         "the operator continues".to_owned()
     };
@@ -140,7 +143,12 @@ pub(super) fn fence(ensemble: &ZkEnsemble, words: &[String]) -> anyhow::Result<A
 
 /// Removes members from the annotation, or all of them.
 pub(super) fn unfence(ensemble: &ZkEnsemble, words: &[String]) -> anyhow::Result<AnnotationEdit> {
-    let before = fenced(ensemble)?;
+    let before = match fenced(ensemble) {
+        Err(_) if words.is_empty() => {
+            return fence_edit(&BTreeSet::new(), "all members may take part again".to_owned());
+        }
+        other => other?,
+    };
     ensure!(!before.is_empty(), "no member of {} was asked to be fenced", ensemble.name());
     let mut ids = before.clone();
     for word in words {
@@ -163,8 +171,14 @@ pub(super) fn unfence(ensemble: &ZkEnsemble, words: &[String]) -> anyhow::Result
 /// Asks for a resync of a member.
 pub(super) fn resync(ensemble: &ZkEnsemble, word: &str, now: Timestamp) -> anyhow::Result<AnnotationEdit> {
     let member = dispensable_member(ensemble, word)?;
+    let is_fenced = fenced(ensemble).is_ok_and(|ids| ids.contains(&member.id));
+    let fence = if is_fenced {
+        ". With that data it serves for some seconds, until the operator fences it again"
+    } else {
+        ""
+    };
     let told = format!(
-        "{} takes over the leader's data as soon as the others can spare it; if {} does not list the request, check that the operator runs",
+        "{} takes over the leader's data as soon as the others can spare it; if {} does not list the request, check that the operator runs{fence}",
         member.name,
         hint(ensemble, "status")
     );
@@ -249,7 +263,7 @@ pub(super) fn naming_replaced(ensemble: &ZkEnsemble, mut edit: AnnotationEdit) -
     if !has_ended && edit.value.as_deref().map(member_in) != Some(member_in(earlier)) {
         let pod = name_of(ensemble, &member_in(earlier));
         edit.told = format!(
-            "{}\nthis replaces the open request for {pod}: repeat that afterwards, if you still need it",
+            "{}. This replaces the open request for {pod}: repeat that afterwards, if you still need it",
             edit.told
         );
     }

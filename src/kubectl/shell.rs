@@ -97,9 +97,13 @@ fn login_flags(ensemble: &ZkEnsemble, pod: &Pod) -> Vec<String> {
         flags.push(format!("-Dzookeeper.{SUPER_PASSWORD_FILE}={file}"));
     }
 
-    // A server of 0.4.0, which `spec.version` can pin, has no administrator, and admits only a SASL user.
+    // A server of 0.4.0, which `spec.version` can pin, has no administrator, and admits only a SASL user. A later one must not
+    // depend on that file, because the administrator has to get in while it is broken.
+    let mut members = ensemble.status.iter().flat_map(|status| &status.members);
+    let knows_administrator = !flags.is_empty()
+        && members.any(|member| member.name == pod.name_any() && member.is_newer_than_0_4());
     let requires_login = ensemble.spec.auth.as_ref().is_some_and(|auth| auth.required);
-    if requires_login && users_secret(ensemble).is_some() {
+    if requires_login && !knows_administrator && users_secret(ensemble).is_some() {
         flags.extend(
             ensemble.spec.config.get("superUser").map(|name| format!("-Dzookeeper.sasl.user={name}")),
         );

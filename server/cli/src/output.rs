@@ -158,7 +158,8 @@ fn print_json(value: &Value) -> io::Result<()> {
 
 /// Prints a line on standard error. If that is closed, there is no other place to report to.
 pub(crate) fn complain(text: &str) {
-    let _ = writeln!(io::stderr(), "{}", Lines(text));
+    // Standard error has no buffer, so `writeln!` would let other output into the middle of the line.
+    let _ = io::stderr().write_all(format!("{}\n", Lines(text)).as_bytes());
 }
 
 fn stat_json(stat: &Stat) -> Value {

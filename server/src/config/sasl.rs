@@ -96,7 +96,9 @@ pub fn nonce() -> String {
 }
 
 pub(super) fn read_sasl(settings: &mut Settings, distributed: bool) -> SaslConfig {
+    let errors_before = settings.errors.len();
     let mut sections = read_sections(settings, LOGIN_CONFIG);
+    let is_unreadable = settings.errors.len() > errors_before;
     let named = settings.text("sasl.serverconfig");
     let name = settings.text_or_default("sasl.serverconfig");
     let clients = match sections.get(&name) {
@@ -111,7 +113,7 @@ pub(super) fn read_sasl(settings: &mut Settings, distributed: bool) -> SaslConfi
         None => None,
     };
     let required = settings.flag("sessionRequireClientSASLAuth");
-    if required && clients.is_none() {
+    if required && clients.is_none() && !is_unreadable {
         // As upstream, a warning and no error: clients get the error.
         let why = lacks(settings, &[LOGIN_CONFIG], &name);
         let text = format!("sessionRequireClientSASLAuth=true refuses all clients: {why}");

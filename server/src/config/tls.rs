@@ -369,7 +369,11 @@ pub(super) fn read_store(settings: &mut Settings, name: &str) -> Option<StoreCon
         .choice_if_set(&format!("{name}.type"), &kinds)
         .or_else(|| kind_by_name(&path))
         .or_else(|| kind_by_content(&path));
-    if kind.is_none() {
+    if kind.is_none()
+        && let Err(error) = std::fs::File::open(&path)
+    {
+        settings.error(settings.place(&key), format!("{key}: cannot read {}: {error}", path.display()));
+    } else if kind.is_none() {
         let text = format!(
             "{key}: the type of {} is not known by its name (.pem, .p12, .jks): set {name}.type to PEM, PKCS12 or JKS",
             path.display()

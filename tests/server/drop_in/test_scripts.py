@@ -131,6 +131,10 @@ def test_status_uses_tls_if_there_is_no_plain_port(home, tmp_path):
     home.configure(f"secureClientPort={home.port}", *lines)
     home.run("zkServer.sh", "start")
     wait_until(lambda: "serving" in next(home.path.glob("logs/*.out")).read_text(), 30, "it serves")
+    assert "Mode: standalone" in home.run("zkServer.sh", "status")
+
+    # Another user cannot open the socket either.
+    next(home.data.glob("*.sock")).unlink()
     assert "CLIENT_JVMFLAGS" in home.run("zkServer.sh", "status", code=1)
     assert "Mode: standalone" in home.run("zkServer.sh", "status", CLIENT_JVMFLAGS=" ".join(f"-Dzookeeper.{line}" for line in lines))
 
