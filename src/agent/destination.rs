@@ -66,7 +66,11 @@ async fn fitting(
     let chosen: Vec<_> =
         all.iter().filter(|(_, found)| uid.is_none_or(|uid| uid == found)).map(open).collect();
     if chosen.is_empty() {
-        bail!("{}: {}", field("uid"), choice(all.iter().map(open).collect()).await?);
+        bail!(
+            "{}: no backups have that uid, so {}",
+            field("uid"),
+            choice(all.iter().map(open).collect()).await?
+        );
     }
     Ok(chosen)
 }
@@ -101,7 +105,11 @@ async fn choice(archives: Vec<Archive<Bucket, SystemClock>>) -> anyhow::Result<S
         .take(NAMED_MAX)
         .map(|(time, uid, namespace)| format!("{uid} ({namespace}last snapshot {time})"))
         .collect();
-    Ok(format!("name one of the {} ensembles that have backups here: {}", archives.len(), named.join(", ")))
+    let which = match archives.len() {
+        1 => "the ensemble that has".to_owned(),
+        count => format!("one of the {count} ensembles that have"),
+    };
+    Ok(format!("name {which} backups here: {}", named.join(", ")))
 }
 
 /// The rest of a refusal, if another ensemble of this name may have the time that the user wants. Otherwise empty.

@@ -131,8 +131,9 @@ pub(super) async fn begin(
     );
     ask(old, &warning, args.confirm.as_deref())?;
 
-    let saved =
-        json!({ "apiVersion": "v1", "kind": "ConfigMap", "data": { KEY: json!(restored).to_string() } });
+    let saved = json!({
+        "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "name": saved_name(name) }, "data": { KEY: json!(restored).to_string() },
+    });
     let params = PatchParams::apply(MANAGER).force();
     cluster
         .api::<ConfigMap>()

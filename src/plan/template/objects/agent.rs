@@ -14,7 +14,7 @@ use zk_crd::{StoreSpec, ZkEnsembleSpec};
 use super::pod::{
     REVISION, SECRET_MODE, container_security_context, merge, revision_of_pod, security_context,
 };
-use super::{Component, DesiredState, Manifest, config_map, generated_secrets, labels};
+use super::{Component, DesiredState, Manifest, generated_secrets, labels};
 use crate::agent::{AgentJob, AgentTask, LOG_VOLUME, ORIGIN, PORT, SECRETS, TASK_VARIABLE, VOLUME};
 use crate::layout::TOKEN_KEY;
 use crate::template::fnv::Fnv;
