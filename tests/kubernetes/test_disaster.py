@@ -105,7 +105,7 @@ def test_a_time_is_restored_under_the_old_name(operator, namespace, tmp_path, st
         story.reach("restore")
 
         replaced = f"replaced-{before['metadata']['uid']}"
-        assert all(re.search(rf"{pod} +{replaced}", reader.run(aside)) for pod in zoo.pods())
+        assert all(re.search(rf"{pod}:\s+{replaced}", reader.run(aside)) for pod in zoo.pods())
         # Neither the user's own manifest nor a restart restores again.
         reader.run("kubectl zk cli zoo create /later; kubectl apply -f zoo.yaml")
         namespace.delete_pods("-l", "app.kubernetes.io/name=zkensemble")
