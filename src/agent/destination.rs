@@ -4,6 +4,7 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 
 use anyhow::{Context as _, anyhow, bail, ensure};
+use serde::{Deserialize, Serialize};
 use serde_json::json;
 use zk_backup::ports::Clock as _;
 use zk_backup::{Archive, BackupListing, BackupRow, ReplayTarget, Time, drill, ensembles, list, restore};
@@ -127,7 +128,7 @@ fn origin(listing: &BackupListing) -> Option<zk_plan::restore::Origin> {
 }
 
 /// Backups from which a restore works.
-#[derive(Debug)]
+#[derive(Debug, Serialize, Deserialize)]
 pub struct Verified {
     pub uid: String,
     /// None if the backups have no record.

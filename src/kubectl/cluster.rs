@@ -2,7 +2,7 @@
 
 use anyhow::{Context as _, anyhow};
 use k8s_openapi::NamespaceResourceScope;
-use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::api::core::v1::{ConfigMap, Pod};
 use kube::api::{Api, EvictParams, ListParams, Patch, PatchParams};
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Client, Config, Resource};
@@ -68,6 +68,14 @@ impl Cluster {
         if let Some(ensemble) = self.api::<ZkEnsemble>().get_opt(name).await.map_err(explained)? {
             return Ok(ensemble);
         }
+        // A user who may not read ConfigMaps gets the usual message.
+        if let Ok(Some(_)) = self.api::<ConfigMap>().get_opt(&saved_restore(name)).await {
+            anyhow::bail!(
+                "a restore of {name} in place was interrupted: go on with `kubectl zk restore {name} -n {}`",
+                self.namespace
+            );
+        }
+
         let others: Vec<String> =
             self.list(false).await?.iter().map(|other| other.name().to_owned()).collect();
         let others = match others.is_empty() {
@@ -139,6 +147,11 @@ impl Cluster {
             Err(error) => Err(explained(error)),
         }
     }
+}
+
+/// The ConfigMap in which a restore in place keeps the new resource, until it has created that.
+pub(super) fn saved_restore(ensemble: &str) -> String {
+    format!("{ensemble}.restore")
 }
 
 /// Adds advice to an error of the API server.

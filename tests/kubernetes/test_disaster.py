@@ -1,5 +1,6 @@
 """The procedures of docs/tasks/backup.md and restore.md, by the commands on those pages."""
 
+import json
 import re
 import subprocess
 from base64 import b64decode
@@ -11,7 +12,7 @@ from zkharness.kubernetes import Namespace, host_address, kubectl
 from zkharness.manual import block, commands
 from zkharness.operators import Operator
 from zkharness.reader import TIME, Reader
-from zkharness.resources import ZkEnsemble
+from zkharness.resources import ZkEnsemble, merged
 from zkharness.s3 import S3
 from zkharness.servers import wait_until
 
@@ -20,6 +21,13 @@ def application(namespace):
     data = namespace.get("secret", "clickhouse-zookeeper")["data"]
     login = ":".join(b64decode(data[key]).decode() for key in ("username", "password"))
     return client(f"{namespace.service_address('zoo')}/apps/clickhouse", auth_data=[("digest", login)], default_acl=CREATOR_ALL_ACL)
+
+
+def apply_as_helm(zoo, spec, count, *options):
+    """Applies `spec` on the server's side, with or without one more setting. Returns the value of that setting afterwards."""
+    manifest = zoo.manifest() | {"spec": merged(spec, {"config": {"autopurge.snapRetainCount": count}})}
+    zoo.namespace.kubectl("apply", "--server-side", "--field-manager=helm", *options, "-f", "-", stdin=json.dumps(manifest))
+    return zoo.get()["spec"]["config"].get("autopurge.snapRetainCount")
 
 
 def interrupt(reader, restore, zoo):
@@ -87,6 +95,8 @@ def test_a_time_is_restored_under_the_old_name(operator, namespace, tmp_path, st
         assert (restored.served_by("restored-0", "/precious"), restored.restarted()) == (b"here", [])
         restored.delete()
 
+        chart = zoo.get()["spec"]
+        apply_as_helm(zoo, chart, "4", "--force-conflicts")
         before, ca = zoo.get(), zoo.status().get("caCertificate")
         restore, aside = commands("tasks/restore.md", "Restore in place")
         assert "the backups begin at" in namespace.zk("restore", "zoo", "--time", "2001-01-01T00:00:00Z", "--confirm", "zoo", code=1)
@@ -94,7 +104,9 @@ def test_a_time_is_restored_under_the_old_name(operator, namespace, tmp_path, st
         assert zoo.get()["metadata"]["uid"] == before["metadata"]["uid"]
 
         interrupt(reader, restore, zoo)
-        assert re.search(r"zoo is restored, with \d+ znodes", reader.run(restore))
+        assert "was interrupted" in namespace.zk("status", "zoo", code=1)
+        assert "To finish it" in namespace.zk("restore", "zoo", "--zxid", "0x1", "--confirm", "zoo", code=1)
+        assert re.search(r"zoo is restored, with \d+ znodes", reader.run(f"echo zoo | {restore}"))
         after = zoo.get()
         assert after["spec"] == before["spec"] | {key: after["spec"][key] for key in ("bootstrap", "networkPolicy")}
         assert (after["metadata"]["labels"], zoo.status().get("caCertificate")) == ({"team": "data"}, ca)
@@ -104,10 +116,15 @@ def test_a_time_is_restored_under_the_old_name(operator, namespace, tmp_path, st
         zoo.wait("BackupHealthy")
         story.reach("restore")
 
+        # Fault: the plugin owned all fields of the new resource, so Helm could neither change nor remove one.
+        assert (apply_as_helm(zoo, chart, "5"), apply_as_helm(zoo, chart, None)) == ("5", None)
+        assert f"of {namespace.name}/zoo with the uid" in namespace.zk("restore", "zoo", "--uid", before["metadata"]["uid"], "--manifest")
+
         replaced = f"replaced-{before['metadata']['uid']}"
         assert all(re.search(rf"{pod}:\s+{replaced}", reader.run(aside)) for pod in zoo.pods())
-        # Neither the user's own manifest nor a restart restores again.
-        reader.run("kubectl zk cli zoo create /later; kubectl apply -f zoo.yaml")
+        # A restart does not restore again.
+        reader.run("kubectl zk cli zoo create /later")
         namespace.delete_pods("-l", "app.kubernetes.io/name=zkensemble")
-        wait_until(lambda: namespace.kubectl("wait", "pod/zoo-0", "pod/zoo-1", "pod/zoo-2", "--for=condition=Ready", "--timeout=120s", timeout_s=130), 130, "all serve")
+        wait_until(lambda: len(zoo.pods()) == 3, 60, "the pods are back", pause_s=0.5)
+        namespace.kubectl("wait", "pods", "-l", "app.kubernetes.io/name=zkensemble", "--for=condition=Ready", "--timeout=120s", timeout_s=130)
         assert {zoo.served_by(pod, "/later") for pod in zoo.pods()} <= {b"", None}

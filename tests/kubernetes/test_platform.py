@@ -162,6 +162,6 @@ def test_two_teams_share_an_ensemble(crd: object, namespace: Namespace, tmp_path
         assert time.monotonic() < right_since + right_for_s + TEN_MINUTES_S
         with counting(jobs, "/goes-on") as counter:
             plan = reader.run(block("tasks/restore.md", "--at 10m"))
-            assert "to undo it" in reader.run(plan.splitlines()[-1])
+            assert "to undo it" in namespace.type(plan.splitlines()[-1])
             wait_until(lambda: counter.acknowledged > 10, 30, "the other team writes")
         assert (solr.get("/collections/books")[0], solr.get_children("/collections"), bool(solr.exists("/undisturbed"))) == (b"right", ["books"], True)

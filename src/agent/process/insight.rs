@@ -25,7 +25,7 @@ use zk_member_api::insight::{At, ChangesAsked, InsightJob, PATH, PastAsked, Ques
 
 use super::backup::Backups;
 use crate::clock::SystemClock;
-use crate::destination::{find, other_ensembles};
+use crate::destination::{Verified, find, other_ensembles};
 use crate::messages::shortened;
 use crate::status::describe;
 
@@ -131,7 +131,15 @@ async fn restore(backups: &Backups, uid: Option<&str>, at: Option<At>) -> Reply<
         .read_restored(&archive, at.map_or(ReplayTarget::End, target), |restored| restored.summary)
         .await
     {
-        Ok(summary) => Ok(JobOutput::Answer(json!(describe(SystemClock::start().now(), summary)))),
+        Ok(summary) => {
+            let origin =
+                archive.origin().await.ok().flatten().and_then(|record| serde_json::from_value(record).ok());
+            let tree = describe(SystemClock::start().now(), summary);
+            Ok(JobOutput::Answer(json!(Verified { uid: archive.uid().to_owned(), origin, tree })))
+        }
+        Err(refusal) if archive.uid() != task.uid => {
+            Err(not_here(refusal.to_string().replace("wait for the next copy, or ", "")))
+        }
         Err(refusal) => Err(not_here(format!("{refusal}{}", other_ensembles(bucket, &task.ensemble).await))),
     }
 }

@@ -13,6 +13,7 @@ use anyhow::{Context as _, bail, ensure};
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::apps::v1::{Deployment, StatefulSet};
 use k8s_openapi::api::core::v1::ConfigMap;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry;
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams, Preconditions};
 use kube::{Resource, ResourceExt as _};
 use serde::de::DeserializeOwned;
@@ -26,7 +27,7 @@ use zk_plan::template::objects::{INSTANCE, ObjectKind, client_ca_name, has_label
 use zk_text::Plain;
 
 use crate::cli::RestoreArgs;
-use crate::cluster::{Cluster, MANAGER, explained};
+use crate::cluster::{Cluster, MANAGER, explained, saved_restore};
 use crate::edits::hint;
 use crate::recover::ask;
 use crate::status::read_pods;
@@ -34,10 +35,6 @@ use crate::status::read_pods;
 const KEY: &str = "ensemble.json";
 const POLL: Duration = Duration::from_secs(1);
 const REPEAT: &str = "repeat the command to go on";
-
-fn saved_name(ensemble: &str) -> String {
-    format!("{ensemble}.restore")
-}
 
 fn recovery(ensemble: &ZkEnsemble) -> Option<&RecoverySpec> {
     ensemble.spec.bootstrap.as_ref()?.backup.as_ref()
@@ -75,10 +72,10 @@ pub(super) async fn check(cluster: &Cluster, ensemble: &ZkEnsemble) -> anyhow::R
 
 /// The new resource of a restore that was interrupted after the deletion of the old one.
 pub(super) async fn unfinished(cluster: &Cluster, name: &str) -> anyhow::Result<Option<ZkEnsemble>> {
-    let saved = cluster.api::<ConfigMap>().get_opt(&saved_name(name)).await.map_err(explained)?;
+    let saved = cluster.api::<ConfigMap>().get_opt(&saved_restore(name)).await.map_err(explained)?;
     let Some(text) = saved.and_then(|saved| saved.data?.remove(KEY)) else { return Ok(None) };
     let restored: ZkEnsemble = serde_json::from_str(&text)
-        .with_context(|| format!("the ConfigMap {} cannot be read", saved_name(name)))?;
+        .with_context(|| format!("the ConfigMap {} cannot be read", saved_restore(name)))?;
 
     let present = cluster.api::<ZkEnsemble>().get_opt(name).await.map_err(explained)?;
     let has_begun = present.is_none_or(|present| {
@@ -93,15 +90,27 @@ pub(super) async fn resume(
     args: &RestoreArgs,
     restored: ZkEnsemble,
 ) -> anyhow::Result<()> {
-    let point = recovery(&restored).and_then(|recovery| recovery.time.as_ref().or(recovery.zxid.as_ref()));
-    let point = point.map_or("the last write of the backups", String::as_str);
-    eprintln!(
-        "{}",
-        Plain(&format!(
-            "an earlier restore of {} to {point} has not ended: going on with that one",
-            restored.name()
-        ))
+    let name = restored.name();
+    let RecoverySpec { time, zxid, source, .. } =
+        recovery(&restored).context("the saved restore names no backups")?;
+    let point = time.as_ref().or(zxid.as_ref()).map_or("the last write", String::as_str);
+    let earlier = format!(
+        "an earlier restore of {name} has not ended. It goes to {point} in the backups with the uid {}",
+        source.uid.as_deref().unwrap_or_default()
     );
+    let give_up =
+        format!("To give it up, apply your manifest, and delete the ConfigMap {}", saved_restore(name));
+
+    let differs = |asked: Option<String>, saved: &Option<String>| asked.is_some() && asked != *saved;
+    let asks_for_another = differs(args.time.clone(), time)
+        || differs(args.zxid.map(|zxid| zxid.to_string()), zxid)
+        || differs(args.backups.uid.clone(), &source.uid);
+    ensure!(
+        !asks_for_another,
+        "{earlier}. To finish it, repeat the command without --time, --zxid and --uid. {give_up}"
+    );
+
+    ask(&restored, &format!("{}.\n{give_up}.\n", Plain(&earlier)), args.confirm.as_deref())?;
     carry_out(cluster, &restored, Duration::from_secs(args.timeout.into())).await
 }
 
@@ -122,6 +131,7 @@ pub(super) async fn begin(
     restored.metadata.annotations = Some(annotations);
     restored.metadata.owner_references.clone_from(&old.metadata.owner_references);
     try_out(cluster, &restored).await?;
+    restored.metadata.managed_fields.clone_from(&old.metadata.managed_fields);
 
     let warning = format!(
         "\nAll members of {}/{name} stop, and start again with that data. Each client loses its session.\n\
@@ -132,12 +142,12 @@ pub(super) async fn begin(
     ask(old, &warning, args.confirm.as_deref())?;
 
     let saved = json!({
-        "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "name": saved_name(name) }, "data": { KEY: json!(restored).to_string() },
+        "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "name": saved_restore(name) }, "data": { KEY: json!(restored).to_string() },
     });
     let params = PatchParams::apply(MANAGER).force();
     cluster
         .api::<ConfigMap>()
-        .patch(&saved_name(name), &params, &Patch::Apply(saved))
+        .patch(&saved_restore(name), &params, &Patch::Apply(saved))
         .await
         .map_err(explained)?;
     carry_out(cluster, &restored, Duration::from_secs(args.timeout.into())).await
@@ -159,7 +169,7 @@ async fn carry_out(cluster: &Cluster, restored: &ZkEnsemble, limit: Duration) ->
     let name = restored.name();
     let present = cluster.api::<ZkEnsemble>().get_opt(name).await.map_err(explained)?;
     if present.is_none_or(|present| replaced(&present) != replaced(restored)) {
-        eprintln!("stopping the members");
+        eprintln!("stopping the members. If this is interrupted, {REPEAT}");
         let stopped = timeout(limit, stop(cluster, restored)).await;
         let late = || {
             format!(
@@ -169,12 +179,16 @@ async fn carry_out(cluster: &Cluster, restored: &ZkEnsemble, limit: Duration) ->
         stopped.with_context(late)?.context(REPEAT)?;
 
         let params = PostParams { dry_run: false, field_manager: Some(MANAGER.to_owned()) };
-        let created = cluster.api::<ZkEnsemble>().create(&params, restored).await.map_err(explained);
+        let mut new = restored.clone();
+        new.metadata.managed_fields = None;
+        let created = cluster.api::<ZkEnsemble>().create(&params, &new).await.map_err(explained);
         created.context(
             "the ensemble was not created again: suspend each tool that applies it, and repeat the command",
         )?;
     }
-    delete::<ConfigMap>(cluster, &saved_name(name), &DeleteParams::default()).await?;
+    return_fields(cluster, restored).await.context(REPEAT)?;
+    delete::<ConfigMap>(cluster, &saved_restore(name), &DeleteParams::default()).await?;
+    eprintln!("from here on, the operator goes on even if you end this command");
 
     let ready = timeout(limit, wait_until_ready(cluster, name)).await;
     let ready = ready.with_context(|| format!("the restore goes on: see {}", hint(restored, "status")))??;
@@ -187,6 +201,28 @@ async fn carry_out(cluster: &Cluster, restored: &ZkEnsemble, limit: Duration) ->
         hint(restored, "aside")
     );
     Ok(())
+}
+
+/// Gives each field back to the manager that had it in the old resource. The creator of a resource gets all its fields, and
+/// Helm or a server-side apply could then neither change nor remove them.
+async fn return_fields(cluster: &Cluster, restored: &ZkEnsemble) -> anyhow::Result<()> {
+    const ATTEMPTS: usize = 10;
+
+    let is_of_status = |entry: &ManagedFieldsEntry| entry.subresource.as_deref() == Some("status");
+    let earlier: Vec<_> = restored.managed_fields().iter().filter(|entry| !is_of_status(entry)).collect();
+    for _ in 0..ATTEMPTS {
+        // The operator may have written the new status already.
+        let present = cluster.get(restored.name()).await?.metadata;
+        let of_status = present.managed_fields.iter().flatten().filter(|entry| is_of_status(entry));
+        let entries: Vec<_> = earlier.iter().copied().chain(of_status).collect();
+        let patch =
+            json!({ "metadata": { "resourceVersion": present.resource_version, "managedFields": entries } });
+        match cluster.patch(restored.name(), &patch).await {
+            Err(kube::Error::Api(status)) if status.is_conflict() => {}
+            other => return other.map(drop).map_err(explained),
+        }
+    }
+    bail!("{} is being changed by others all the time", restored.name())
 }
 
 /// Deletes the old resource and its processes, and what the operator remembers of its data.

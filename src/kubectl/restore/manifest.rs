@@ -64,9 +64,12 @@ pub(super) fn print(
         None => origin.restored(recovery),
         Some(target) => {
             let (namespace, name) = target.split_once('/').unwrap_or((&origin.namespace, target));
+            let is_name = |text: &str| {
+                !text.is_empty() && text.chars().all(|one| matches!(one, 'a'..='z' | '0'..='9' | '-'))
+            };
             ensure!(
-                !namespace.is_empty() && !name.is_empty() && !name.contains('/'),
-                "--clone: {target:?} is no NAME or NAMESPACE/NAME"
+                is_name(namespace) && is_name(name),
+                "--clone: {target:?} is no NAME or NAMESPACE/NAME, of lower-case letters, digits and hyphens"
             );
             // Applied to the source, this manifest would turn its backups off.
             ensure!(

@@ -4,16 +4,21 @@
 mod in_place;
 mod manifest;
 
-use anyhow::{Context as _, ensure};
+use std::time::Duration;
+
+use anyhow::{Context as _, bail, ensure};
+use k8s_openapi::api::apps::v1::Deployment;
+use tokio::time::sleep;
 use zk_agent::destination::{self, Verified};
 use zk_crd::{RecoverySource, RecoverySpec, ZkEnsemble};
 use zk_member_api::insight::{At, InsightJob};
 use zk_plan::Timestamp;
+use zk_plan::agent::backup_deployment;
 use zk_plan::restore::Origin;
 use zk_text::Plain;
 
 use super::cli::{RestoreArgs, Scope};
-use super::cluster::Cluster;
+use super::cluster::{Cluster, explained};
 use super::forward::token;
 use super::{incident, transfer};
 
@@ -47,16 +52,11 @@ impl RestoreArgs {
 
         let time = self.time.as_deref().map(str::parse::<Timestamp>).transpose()?;
         let at = time.map(|time| At::Time(time.as_millisecond())).or(self.zxid.map(At::Zxid));
-        let uid = self.backups.uid.clone();
-        let agent = incident::backup_agent(cluster, scope, name, Some(token(cluster, name).await?));
-        let tree = agent.result_of(&InsightJob::Restore { uid: uid.clone(), at }).await;
+        wait_for_agent(cluster, name).await?;
 
-        let tree = tree.with_context(|| format!("the backup agent of {name} cannot restore that"))?;
-        Ok(Verified {
-            uid: uid.or_else(|| ensemble.metadata.uid.clone()).unwrap_or_default(),
-            origin: None,
-            tree,
-        })
+        let agent = incident::backup_agent(cluster, scope, name, Some(token(cluster, name).await?));
+        let verified = agent.result_of(&InsightJob::Restore { uid: self.backups.uid.clone(), at }).await;
+        verified.with_context(|| format!("the backup agent of {name} cannot restore that"))
     }
 
     /// Where the new ensemble finds the `verified` data. `origin` has the destination and the names of its credentials.
@@ -81,6 +81,20 @@ impl RestoreArgs {
             replaces: None,
         })
     }
+}
+
+/// A new agent starts after each restore and each `kubectl zk backup`.
+async fn wait_for_agent(cluster: &Cluster, name: &str) -> anyhow::Result<()> {
+    const PATIENCE_SECONDS: u32 = 60;
+
+    for _ in 0..PATIENCE_SECONDS {
+        let agent = cluster.api::<Deployment>().get_opt(&backup_deployment(name)).await.map_err(explained)?;
+        if agent.and_then(|agent| agent.status?.ready_replicas).is_some_and(|ready| ready > 0) {
+            return Ok(());
+        }
+        sleep(Duration::from_secs(1)).await;
+    }
+    bail!("the backup agent of {name} does not run, and `kubectl zk status` says why: {FROM_ADVICE}")
 }
 
 fn tell(verified: &Verified) {

@@ -1,6 +1,7 @@
 """The four causes of slow writes, each with real processes, and what is no such cause."""
 
 import contextlib
+import re
 import threading
 import time
 from collections.abc import Callable, Iterator
@@ -56,7 +57,8 @@ def loaded(member: Member, **options: object) -> Iterator[None]:
 
 
 def is_slow(zoo: Scene, member: Member) -> bool:
-    return 'member_problem{reason="WritesSlow"} 1' in zoo.get(member, "/metrics")
+    (value,) = re.findall(r'^member_problem{.*reason="WritesSlow".*} (\d)', zoo.get(member, "/metrics"), re.M)
+    return bool(value == "1")
 
 
 def causes(zoo: Scene, member: Member) -> list[list[object]]:

@@ -162,7 +162,7 @@ fn refuse_unless_race(code: i32) -> Reply<()> {
             return Ok(());
         }
         _ if is(ErrorCode::QuotaExceeded) => {
-            "the nodes would exceed a hard quota: raise the quota".to_owned()
+            "the nodes would exceed a hard quota: raise that of the chroot or of its tenant".to_owned()
         }
         _ if is(ErrorCode::SystemError) => {
             "the memory or the disk of a member is full: free some memory or disk space".to_owned()
