@@ -44,6 +44,11 @@ impl Backlog {
         self.bytes.load(Relaxed)
     }
 
+    /// True if connections may use memory for the sake of speed. That alone does not make the backlog [tight](Self::is_tight).
+    pub(crate) fn is_ample(&self) -> bool {
+        self.bytes() <= self.limit.load(Relaxed) / 4
+    }
+
     /// True if connections must keep their buffers small.
     pub(crate) fn is_tight(&self) -> bool {
         self.bytes() > self.limit.load(Relaxed) / 2

@@ -213,6 +213,8 @@ pub enum ClientMessage {
     SessionInvalid,
     /// Answer to the request with this xid.
     Reply { xid: i32, zxid: Zxid, err: i32, response: Response },
+    /// The next `count` [carried reads](crate::tree::CarriedRead) have started at `zxid`. Their answers precede all later messages.
+    ReadsStarted { zxid: Zxid, count: usize },
     /// A watch fired at `zxid`. The connection puts it before any reply that saw `zxid` and after any that did not.
     Event { zxid: Zxid, event: WatcherEvent },
     /// As [`Self::Event`], for the many events of one transaction.

@@ -1,6 +1,6 @@
 //! Everything that can happen to a [`crate::Peer`].
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 pub use zk_jute::damage::LogPosition;
@@ -21,7 +21,7 @@ use crate::job::JobResult;
 use crate::replay::Replayed;
 pub use crate::space::DiskHeadroom;
 use crate::space::DiskSpace;
-use crate::tree::DataTree;
+use crate::tree::{CarriedRead, DataTree};
 
 /// One event. Inputs of one source arrive in their order.
 #[derive(Debug)]
@@ -198,16 +198,8 @@ pub struct ClientRequest {
     pub body: Bytes,
     /// Identities of the connection.
     pub auth: Arc<[Id]>,
-    /// The member answers these right before it applies this write.
-    pub reads: Vec<EarlierRead>,
-}
-
-/// A `getData` or `exists` without a watch, which a client has sent between two writes.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct EarlierRead {
-    pub xid: i32,
-    pub op: i32,
-    pub body: Bytes,
+    /// The member starts these right before it applies this write.
+    pub reads: Vec<Weak<CarriedRead>>,
 }
 
 /// Bytes of a transaction from which the adapter decodes it. The largest `multi` takes longer than a step of the core may.

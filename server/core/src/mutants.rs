@@ -27,6 +27,11 @@ pub const ALL: &[(&str, &str)] = &[
     ("multi_read_without_watches", "a multiRead in Keeper's dialect sets no watches"),
     ("dialect_stays_behind", "a session that a proxy moves loses Keeper's dialect"),
     ("reads_see_later_write", "a read between two writes of its session is answered after the second"),
+    (
+        "carried_read_of_present_tree",
+        "a list or a multiRead between two writes sees the tree at the time of its answer",
+    ),
+    ("carried_watch_is_lost", "a read between two writes is answered, and its watch is gone"),
     ("replay_is_committed", "the older part of a long log counts as committed at a start (invariant 20)"),
     (
         "tentative_snapshot_to_all",

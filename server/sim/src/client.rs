@@ -62,7 +62,7 @@ pub struct SimClient {
     /// Number of the current connection. The client ignores messages of older ones.
     pub connection: u64,
     pub next_xid: i32,
-    /// Bound: [`SimClient::PIPELINE`] requests and one SetWatches.
+    /// Bound: [`Options::pipeline`](crate::options::Options::pipeline) requests and one SetWatches.
     pub pending: VecDeque<Pending>,
     /// Highest zxid seen in this session.
     pub last_zxid: i64,
@@ -86,9 +86,6 @@ pub struct SimClient {
 }
 
 impl SimClient {
-    /// Requests sent without waiting for an answer.
-    pub const PIPELINE: usize = 3;
-
     /// A client without a session.
     pub fn new(id: usize, timeout_ms: i32) -> Self {
         Self {

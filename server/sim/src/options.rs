@@ -343,6 +343,16 @@ impl Options {
         self
     }
 
+    /// The requests that a client sends at once. One run in seven has deep pipelines, as ClickHouse does.
+    pub const fn burst(&self) -> usize {
+        if self.seed % 7 == 4 { 6 } else { 1 }
+    }
+
+    /// The requests that a client sends without waiting for an answer.
+    pub const fn pipeline(&self) -> usize {
+        3 * self.burst()
+    }
+
     /// Ids of all machines: voters first, then observers, then those that are no members yet.
     pub fn machines(&self) -> impl Iterator<Item = i64> + use<> {
         1..=(self.voters + self.observers + self.spares) as i64

@@ -11,7 +11,7 @@ from zkharness.variants import slow
 
 # ZK_DIFF_SEEDS=100:200 looks further.
 SEEDS = range(*map(int, os.environ.get("ZK_DIFF_SEEDS", "1:7").split(":")))
-REQUESTS = 1500
+REQUESTS, DEPTH = 1500, 100
 
 
 @pytest.mark.parametrize("seed", [SEEDS[0], *map(slow, SEEDS[1:])])
@@ -24,6 +24,23 @@ def test_a_random_history_gets_the_same_replies_stats_errors_and_events(pair, se
     upstreams = {name for name in wire.DECODERS if wire.OP[name] < wire.OP["filteredList"]}
     missing = upstreams - answered - {"closeSession", "check", "checkWatches", "removeWatches"}
     assert not missing, f"the history never succeeded with {missing}, so it shows nothing about them"
+
+
+@pytest.mark.parametrize("seed", [SEEDS[0], *map(slow, SEEDS[1:])])
+def test_deep_pipelines_get_the_same_replies_and_each_event_at_the_same_place(pair, seed):
+    history = History(seed)
+    writes = (history.create, history.create2, history.delete, history.set_data, history.set_acl, history.multi, history.sync)
+    reads = (history.get_data, history.exists, history.get_children, history.get_children2, history.multi_read, history.get_acl)
+    reads += (history.ephemerals, history.children_number, history.add_watch, history.remove_watches, history.check_watches)
+    steps = [history.r.choice(history.r.choice((writes, reads)))() for _ in range(REQUESTS)]
+
+    def answers_of(member):
+        transcript = Transcript(member.port)
+        return [entry for first in range(0, REQUESTS, DEPTH) for entry in transcript.pipeline(steps[first : first + DEPTH])]
+
+    expected, found = map(answers_of, pair)
+    assert_same(steps, expected, found)
+    assert sum(len(events) for *_, events in expected) > 10
 
 
 def test_sequence_numbers_and_parents_versions_are_the_same_after_deletions_and_failures(pair):

@@ -40,6 +40,16 @@ class Transcript:
         self.entries.append([self._settle(index) for index in range(SESSIONS)])
         return self.entries
 
+    def pipeline(self, steps):
+        """Sends all steps of one session before it reads an answer. An entry has the events that came right before its reply."""
+        connection, entries = self.connections[0], []
+        xids = [connection.send(operation, body) for operation, body in steps]
+        for xid, (operation, _) in zip(xids, steps, strict=True):
+            reply = connection.receive()
+            assert reply.xid == xid
+            entries.append((operation, reply.error, reply.zxid, self._equal(reply.decode(operation)), self._events(connection)))
+        return entries
+
     def _ask(self, index, operation, body):
         connection = self.connections[index]
         try:

@@ -7,8 +7,7 @@ use zk_jute::keeper::KeeperRequest;
 use zk_jute::request::{Request, next_part};
 use zk_jute::{ErrorCode, OpCode, Reader, keeper};
 
-use super::frame::decode;
-use crate::tree::CONFIG_NODE;
+use crate::tree::{CONFIG_NODE, decode};
 use crate::znode::path::is_under;
 
 /// Client libraries read these, whatever their chroot is. They describe the server.

@@ -196,6 +196,7 @@ impl ClientConn {
 
     fn end_time_slice(&mut self, now: Now) {
         self.output.end_round();
+        self.unwritten.count_carried(&self.fifo);
         if !self.has_more() {
             let waits_for_client = self.output_full() || (self.admitted_len() > 0 && self.wants_input());
             self.transfer_speed.set_waiting(waits_for_client, now.mono);
@@ -336,6 +337,7 @@ impl ClientConn {
         self.inbox.close();
         self.fifo.clear();
         self.unwritten.clear();
+        self.unwritten.count_carried(&self.fifo);
         self.flow.close();
 
         // First, because a read that is away may still set watches.
@@ -416,7 +418,7 @@ impl ClientConn {
 
     /// Closes the connection of a slow client if it holds memory that others need.
     fn close_if_holding_memory(&mut self, now: Now, is_slow: bool) {
-        let old_node_bytes = self.unwritten.count(&self.shared, now.mono);
+        let old_node_bytes = self.unwritten.count(&self.shared, &self.fifo, now.mono);
         let held = old_node_bytes + if is_slow { self.output.excess() } else { 0 };
         let others_need_memory =
             || self.flow.credit.is_missed(now.mono) || self.unwritten.reserved.is_missed(now.mono);

@@ -9,11 +9,11 @@ use zk_jute::records::Stat;
 use zk_jute::request::{Request, Response};
 
 use super::fifo::QueuedRead;
-use super::frame::decode;
 use super::{ClientConn, CloseReason};
 use crate::Shared;
 use crate::config::Rules;
 use crate::shared::Extensions;
+use crate::tree::decode;
 
 /// Each feature of ClickHouse Keeper in the order of its bit, and whether this member announces it now.
 pub fn keeper_features(shared: &Shared, rules: &Rules) -> impl Iterator<Item = (&'static str, bool)> + use<> {

@@ -7,10 +7,10 @@ use zk_jute::records::Id;
 use zk_jute::request::Request;
 use zk_jute::{ErrorCode, OpCode};
 
-use super::frame::decode;
 use crate::Shared;
 use crate::config::Rules;
 use crate::pipeline::auth::fixup_acl;
+use crate::tree::decode;
 use crate::znode::{check_acl, path};
 
 /// Whether a write may go on, as far as this member's tree knows.

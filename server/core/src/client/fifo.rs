@@ -2,15 +2,15 @@
 //! `CommitProcessor`, one session's view).
 //!
 //! A client's requests take effect in the order sent, even when it does not wait for answers. A read
-//! therefore waits for the writes before it, and a write waits for the reads before it: had it been sent on,
-//! a read ahead of it might see what it wrote. A write does not wait for earlier writes, so a pipeline of
-//! writes is one batch for the quorum. The [`WriteGate`] can still hold such a write back.
+//! therefore waits for the writes before it. A write does not wait for earlier writes, so a pipeline is one
+//! batch for the quorum. The [`WriteGate`] can still hold a write back.
 //!
 //! A write is *sent* when the connection has handed it to this member's [`Peer`](crate::Peer). `sync` and
 //! `closeSession` count as writes here. Each other request is *local*: the connection answers it itself.
 //!
-//! A [`PlainRead`], which is a `getData` or `exists` without a watch, does not stop the pipeline between two
-//! writes. The second write *carries* it to the peer, which answers it right before it applies that write.
+//! A read must not see a later write. So a write [carries](CarriedRead) the reads that wait before it. If it
+//! cannot, it waits for their answers: when memory is short, and when it or the request before them may have
+//! no transaction.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -20,14 +20,19 @@ use zk_jute::records::Id;
 use zk_jute::{ErrorCode, OpCode};
 
 use super::CloseReason;
-use crate::input::{ClientRequest, EarlierRead};
+use crate::input::ClientRequest;
 use crate::time::Instant;
-use crate::tree::PlainRead;
+use crate::tree::CarriedRead;
 
-/// Bytes of the answers to reads that may be at the peer. A read counts [`CARRIED_LEAST`] more than its data,
-/// because its node may grow meanwhile.
-const CARRIED_MAX: usize = 32 << 10;
-const CARRIED_LEAST: usize = 512;
+/// The carried reads of one connection, and the bytes of their requests. These bound the time that their
+/// start takes from the core.
+const CARRIED_MAX: CarriedSum = CarriedSum { reads: 256, bytes: 128 << 10 };
+
+#[derive(Clone, Copy, Debug, Default)]
+struct CarriedSum {
+    reads: usize,
+    bytes: usize,
+}
 
 /// A reply that only waits for the replies before it.
 #[derive(Debug)]
@@ -51,6 +56,14 @@ pub(super) struct QueuedRead {
     pub body: Result<Bytes, ErrorCode>,
     /// Identities at the time of the request.
     pub ids: Arc<[Id]>,
+    /// Set once a later write has carried it.
+    pub carried: Option<Arc<CarriedRead>>,
+}
+
+impl QueuedRead {
+    fn body_len(&self) -> usize {
+        self.body.as_ref().map_or(0, Bytes::len)
+    }
 }
 
 #[derive(Debug)]
@@ -86,11 +99,7 @@ enum FifoItem {
     Sent {
         xid: i32,
         op: i32,
-        /// What the reads that it carries count.
-        carried_bytes: usize,
     },
-    /// A read that a later write has carried to the peer.
-    Carried(EarlierRead),
     /// A write that waits for the reads before it, or for the [`WriteGate`].
     Held(ClientRequest),
     Local(FifoStep),
@@ -110,13 +119,14 @@ pub(super) struct Fifo {
     reads: usize,
     /// [`FifoItem::Held`] in `items`.
     held: usize,
-    /// The number of items up to the last [`FifoItem::Sent`]. None of them is held, or a read that waits.
+    /// The number of items up to the last [`FifoItem::Sent`]. None of them is held, and each read among them is carried.
     sent_prefix: usize,
     /// The next write could not go to the peer. The reads before it are not offered again for carrying, and
     /// so are answered here.
     waits_for_answers: bool,
-    /// The sum over all [`FifoItem::Sent`].
-    carried_bytes: usize,
+    carried: CarriedSum,
+    /// The first so many carried reads have started.
+    started: usize,
 }
 
 impl Fifo {
@@ -166,6 +176,28 @@ impl Fifo {
         self.reads > 0 || self.held > 0
     }
 
+    pub(super) const fn has_held_writes(&self) -> bool {
+        self.held > 0
+    }
+
+    pub(super) const fn carried_count(&self) -> usize {
+        self.carried.reads
+    }
+
+    /// Oldest first.
+    pub(super) fn carried_reads(&self) -> impl Iterator<Item = &CarriedRead> {
+        self.local_steps()
+            .filter_map(|step| if let FifoStep::Read(read) = step { read.carried.as_deref() } else { None })
+    }
+
+    pub(super) const fn reads_started(&mut self, count: usize) {
+        self.started += count;
+    }
+
+    pub(super) const fn has_started_reads(&self) -> bool {
+        self.started > 0
+    }
+
     pub(super) fn clear(&mut self) {
         *self = Self::default();
     }
@@ -190,8 +222,15 @@ impl Fifo {
         self.sent_prefix = self.sent_prefix.saturating_sub(1);
         self.bytes -= received.bytes;
         self.large -= received.large;
-        if let FifoItem::Sent { carried_bytes, .. } = item {
-            (self.sent, self.carried_bytes) = (self.sent - 1, self.carried_bytes - carried_bytes);
+        match &item {
+            FifoItem::Sent { .. } => self.sent -= 1,
+            FifoItem::Local(FifoStep::Read(read)) if read.carried.is_some() => {
+                self.started -= 1;
+                self.carried.reads -= 1;
+                self.carried.bytes -= read.body_len();
+            }
+            FifoItem::Local(FifoStep::Read(_)) => self.reads -= 1,
+            FifoItem::Local(_) | FifoItem::Held(_) => {}
         }
         Some((received.at, item))
     }
@@ -214,14 +253,13 @@ impl Fifo {
             self.push(received, FifoItem::Held(request));
             return None;
         }
-        self.push(received, FifoItem::Sent { xid: request.xid, op: request.op, carried_bytes: 0 });
+        self.push(received, FifoItem::Sent { xid: request.xid, op: request.op });
         Some(request)
     }
 
-    /// True if the next answer is local or that of a carried read. No quorum has confirmed such an answer, so
-    /// it needs the member's lease.
+    /// True if the next answer is local. No quorum has confirmed such an answer, so it needs the member's lease.
     pub(super) fn next_needs_lease(&self) -> bool {
-        matches!(self.items.front(), Some((_, FifoItem::Local(_) | FifoItem::Carried(_))))
+        matches!(self.items.front(), Some((_, FifoItem::Local(_))))
     }
 
     /// The requests that are carried out here.
@@ -231,53 +269,49 @@ impl Fifo {
             .filter_map(|(_, item)| if let FifoItem::Local(step) = item { Some(step) } else { None })
     }
 
-    /// The read that is next in the order of the requests.
-    pub(super) fn next_read(&self) -> Option<&QueuedRead> {
-        if let Some((_, FifoItem::Local(FifoStep::Read(read)))) = self.items.front() {
-            Some(read)
-        } else {
-            None
+    /// The next request in the order, if it is local and the core has no more to do for it.
+    fn next_local(&self) -> Option<&FifoStep> {
+        match self.items.front()? {
+            (_, FifoItem::Local(FifoStep::Read(read))) if read.carried.is_some() && self.started == 0 => None,
+            (_, FifoItem::Local(step)) => Some(step),
+            (_, FifoItem::Sent { .. } | FifoItem::Held(_)) => None,
         }
+    }
+
+    /// The read that can be answered next.
+    pub(super) fn next_read(&self) -> Option<&QueuedRead> {
+        if let FifoStep::Read(read) = self.next_local()? { Some(read) } else { None }
     }
 
     /// The next request that is carried out here, if no earlier request is open.
     pub(super) fn pop_local(&mut self) -> Option<(Instant, FifoStep)> {
-        match self.pop_if(|item| matches!(item, FifoItem::Local(_)))? {
-            (since, FifoItem::Local(step)) => {
-                self.reads -= usize::from(matches!(step, FifoStep::Read(_)));
-                Some((since, step))
-            }
-            (_, FifoItem::Sent { .. } | FifoItem::Carried(_) | FifoItem::Held(_)) => {
-                unreachable!("only local items are taken")
-            }
-        }
+        self.next_local()?;
+        let (since, FifoItem::Local(step)) = self.pop_if(|_| true)? else {
+            unreachable!("the first item is local")
+        };
+        Some((since, step))
     }
 
-    /// The peer has answered the request with `xid`: when it came, its operation, and its record if it is a
-    /// read. `None` if that request is not the next one.
-    pub(super) fn pop_sent(&mut self, answered: i32) -> Option<(Instant, i32, Option<Bytes>)> {
-        let is_answered = |item: &FifoItem| match item {
-            FifoItem::Sent { xid, .. } | FifoItem::Carried(EarlierRead { xid, .. }) => *xid == answered,
-            FifoItem::Held(_) | FifoItem::Local(_) => false,
+    /// The peer has answered the request with `xid`: when it came, and its operation. `None` if that request is not the next one.
+    pub(super) fn pop_sent(&mut self, answered: i32) -> Option<(Instant, i32)> {
+        let is_answered = |item: &FifoItem| matches!(item, FifoItem::Sent { xid, .. } if *xid == answered);
+        let (since, FifoItem::Sent { op, .. }) = self.pop_if(is_answered)? else {
+            unreachable!("only sent items are taken")
         };
-        match self.pop_if(is_answered)? {
-            (since, FifoItem::Sent { op, .. }) => Some((since, op, None)),
-            (since, FifoItem::Carried(read)) => Some((since, read.op, Some(read.body))),
-            (_, FifoItem::Held(_) | FifoItem::Local(_)) => unreachable!("only sent items are taken"),
-        }
+        Some((since, op))
     }
 
     /// Calls `send` for the held writes, in their order, until one has to wait. `gate` gets the arrival time
-    /// and the operation of each. A read before the write must be answered, or `carry` must accept it, by
-    /// returning the bytes of its data. True if a write was refused, which makes it a read that fails.
+    /// and the operation of each. Without `carry`, a write waits for the reads before it. True if a write was
+    /// refused, which makes it a read that fails.
     pub(super) fn release(
         &mut self,
-        mut carry: impl FnMut(PlainRead<'_>) -> Option<usize>,
+        carry: Option<impl Fn(&QueuedRead) -> CarriedRead>,
         mut gate: impl FnMut(Instant, i32) -> WriteGate,
         mut send: impl FnMut(ClientRequest),
     ) -> bool {
         while self.held > 0 {
-            let Some((at, carried_bytes)) = self.next_write(&mut carry) else { break };
+            let Some(at) = self.next_write(carry.is_some()) else { break };
             let (received, item) = &mut self.items[at];
             let FifoItem::Held(ClientRequest { xid, op, .. }) = *item else {
                 unreachable!("a write is next")
@@ -290,78 +324,79 @@ impl Fifo {
                 }
                 WriteGate::Refuse => {
                     let op = OpCode::from_i32(op).expect("only known operations are held");
-                    let read = QueuedRead { xid, op, body: Err(ErrorCode::ThrottledOp), ids: Arc::from([]) };
+                    let read = QueuedRead {
+                        xid,
+                        op,
+                        body: Err(ErrorCode::ThrottledOp),
+                        ids: Arc::from([]),
+                        carried: None,
+                    };
                     *item = FifoItem::Local(FifoStep::Read(read));
                     self.held -= 1;
                     self.reads += 1;
                     return true;
                 }
-                WriteGate::Send => {
-                    self.carried_bytes += carried_bytes;
-                    send(self.take_write(at, FifoItem::Sent { xid, op, carried_bytes }));
-                }
+                WriteGate::Send => send(self.take_write(at, FifoItem::Sent { xid, op }, carry.as_ref())),
             }
         }
         false
     }
 
-    /// The place of the first held write and what its reads count, unless it has to wait for a read.
-    fn next_write(
-        &mut self,
-        carry: &mut impl FnMut(PlainRead<'_>) -> Option<usize>,
-    ) -> Option<(usize, usize)> {
-        // A sync has no transaction whose application could trigger the reads.
-        let follows_write = self.sent_prefix.checked_sub(1).is_some_and(
-            |last| matches!(self.items[last], (_, FifoItem::Sent { op, .. }) if op != OpCode::Sync as i32),
-        );
+    /// The place of the first held write, unless it has to wait for a read.
+    fn next_write(&mut self, may_carry: bool) -> Option<usize> {
+        // The application of a transaction starts the reads, and these two requests may have none.
+        let has_txn = |op: i32| op != OpCode::Sync as i32 && op != OpCode::CloseSession as i32;
+        let last_sent = self.sent_prefix.checked_sub(1).map(|last| &self.items[last].1);
+        let follows_write = matches!(last_sent, Some(FifoItem::Sent { op, .. }) if has_txn(*op));
+        let may_carry = may_carry && follows_write && !self.waits_for_answers;
 
-        let (mut ids, mut carried_bytes) = (None, 0);
+        let mut sum = self.carried;
         for (at, (_, item)) in (self.sent_prefix..).zip(self.items.range(self.sent_prefix..)) {
             match item {
                 FifoItem::Local(FifoStep::Read(read)) => {
-                    if !follows_write || self.waits_for_answers {
+                    sum = CarriedSum { reads: sum.reads + 1, bytes: sum.bytes + read.body_len() };
+                    // A client sends these first on a new connection. They take the lock of the tree many times.
+                    let resumes_watches = matches!(read.op, OpCode::SetWatches | OpCode::SetWatches2);
+                    if !may_carry
+                        || resumes_watches
+                        || sum.reads > CARRIED_MAX.reads
+                        || sum.bytes > CARRIED_MAX.bytes
+                    {
                         break;
                     }
-                    let plain =
-                        read.body.as_ref().ok().and_then(|body| PlainRead::parse(read.op as i32, body));
-                    let Some(bytes) = plain.and_then(&mut *carry) else { break };
-                    carried_bytes += CARRIED_LEAST + bytes;
-                    if self.carried_bytes + carried_bytes > CARRIED_MAX {
-                        break;
-                    }
-                    ids.get_or_insert(&read.ids);
                 }
-                FifoItem::Held(write) => {
-                    // The core answers carried reads when it applies the write, and with the identities of
-                    // the write.
-                    let has_txn = ![OpCode::Sync as i32, OpCode::CloseSession as i32].contains(&write.op);
-                    if ids.is_some_and(|ids| !has_txn || !Arc::ptr_eq(ids, &write.auth)) {
-                        break;
-                    }
-                    return Some((at, carried_bytes));
+                FifoItem::Held(write) if sum.reads == self.carried.reads || has_txn(write.op) => {
+                    return Some(at);
                 }
-                FifoItem::Local(_) | FifoItem::Sent { .. } | FifoItem::Carried(_) => {}
+                FifoItem::Held(_) => break,
+                FifoItem::Local(_) | FifoItem::Sent { .. } => {}
             }
         }
         self.waits_for_answers = true;
         None
     }
 
-    /// Takes out the held write at `at`, with the reads before it.
-    fn take_write(&mut self, at: usize, sent: FifoItem) -> ClientRequest {
+    /// Takes out the held write at `at`, which carries the reads before it.
+    fn take_write(
+        &mut self,
+        at: usize,
+        sent: FifoItem,
+        carry: Option<&impl Fn(&QueuedRead) -> CarriedRead>,
+    ) -> ClientRequest {
         let FifoItem::Held(mut request) = std::mem::replace(&mut self.items[at].1, sent) else {
             unreachable!("a write is next")
         };
 
-        request.reads.reserve_exact(at - self.sent_prefix);
         for (_, item) in self.items.range_mut(self.sent_prefix..at) {
-            if let FifoItem::Local(FifoStep::Read(QueuedRead { xid, op, body: Ok(body), .. })) = item {
-                let read = EarlierRead { xid: *xid, op: *op as i32, body: std::mem::take(body) };
-                request.reads.push(read.clone());
-                *item = FifoItem::Carried(read);
+            if let (FifoItem::Local(FifoStep::Read(read)), Some(carry)) = (item, carry) {
+                let carried = Arc::new(carry(read));
+                request.reads.push(Arc::downgrade(&carried));
+                self.carried.bytes += read.body_len();
+                read.carried = Some(carried);
             }
         }
 
+        self.carried.reads += request.reads.len();
         self.reads -= request.reads.len();
         (self.held, self.sent) = (self.held - 1, self.sent + 1);
         (self.sent_prefix, self.waits_for_answers) = (at + 1, false);

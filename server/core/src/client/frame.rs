@@ -2,8 +2,6 @@
 
 use bytes::{Buf as _, Bytes, BytesMut};
 use zk_jute::keeper::Xids;
-use zk_jute::request::Request;
-use zk_jute::{ErrorCode, OpCode, Reader};
 
 use super::CloseReason;
 
@@ -49,12 +47,6 @@ pub(super) fn take_frame(
         *input = BytesMut::from(&input[..]);
     }
     Ok(Some(frame))
-}
-
-/// Reads the record of a request. One that cannot be read is answered with an error, and the connection stays
-/// open.
-pub(super) fn decode(op: OpCode, body: Bytes) -> Result<Request, ErrorCode> {
-    Request::decode(op, &mut Reader::new(body)).map_err(|_| ErrorCode::MarshallingError)
 }
 
 /// The length of the first packet in `input`, if it is within `limit`, and how many of its bytes are there.

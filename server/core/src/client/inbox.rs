@@ -148,6 +148,7 @@ fn bytes_of(message: &ClientMessage) -> (usize, usize) {
 fn comes_before(message: &ClientMessage, seen: Zxid) -> bool {
     match message {
         ClientMessage::Reply { zxid, .. }
+        | ClientMessage::ReadsStarted { zxid, .. }
         | ClientMessage::Event { zxid, .. }
         | ClientMessage::Burst { zxid, .. } => *zxid <= seen,
         ClientMessage::Established { .. }

@@ -7,13 +7,13 @@ use zk_jute::request::Request;
 use zk_jute::{ErrorCode, OpCode, Writer, Zxid};
 
 use super::fifo::{ReadyReply, ReceivedRequest};
-use super::frame::decode;
 use super::requests::empty_reply;
 use super::{ClientConn, CloseReason};
 use crate::input::ClientCommand;
 use crate::pipeline::auth::{AuthRefusal, CHROOT_SCHEME, sasl_ids};
 use crate::sasl::{SaslAnswer, SaslServer};
 use crate::shared::Service;
+use crate::tree::decode;
 
 /// The xid of the `sync` of [`ClientConn::catch_up_for_login`]. Its answer stays here.
 pub(super) const LOGIN_XID: i32 = i32::MIN + 3;

@@ -4,21 +4,21 @@
 use std::sync::{Arc, Weak};
 use std::task::Waker;
 
+use bytes::Bytes;
 use parking_lot::Mutex;
-use zk_jute::SessionId;
-use zk_jute::request::Request;
+use zk_jute::{ErrorCode, SessionId};
 
 use super::ClientConfig;
 use super::chroots::Chroots;
 use super::fifo::QueuedRead;
-use super::frame::decode;
 use crate::Shared;
+use crate::config::Rules;
 use crate::input::ConnId;
-use crate::tree::{ReadContext, ReadCost, ReadReply, process_keeper_read, process_read};
+use crate::tree::{
+    CarriedRead, FinishedRead, ReadContext, ReadCost, ReadReply, counted_path, decode, process_keeper_read,
+    process_read,
+};
 use crate::watch::remove_conn;
-
-/// The reply to a read, and the path for the statistics.
-pub(super) type FinishedRead = (ReadReply, Option<Arc<str>>);
 
 /// The read at the front of the queue.
 #[derive(Debug, Default)]
@@ -95,28 +95,51 @@ pub(super) struct ReadCaller {
 }
 
 impl ReadCaller {
-    pub(super) fn read(&self, shared: &Shared, config: &ClientConfig, read: QueuedRead) -> FinishedRead {
-        let (QueuedRead { op, body, ids, .. }, rules) = (read, &config.rules);
-        // With the addresses, Curator would leave its proxy.
-        let sees_client_addresses = rules.announce_client_addresses && !self.is_proxy;
-        let context =
-            ReadContext { conn: self.conn, session: self.session, ids: &ids, rules, sees_client_addresses };
-        let result = body.and_then(|body| {
-            self.chroots.check(op, &body).map_err(|(_, code)| code)?;
+    /// With the addresses, Curator would leave its proxy.
+    const fn sees_client_addresses(&self, rules: &Rules) -> bool {
+        rules.announce_client_addresses && !self.is_proxy
+    }
+
+    fn checked_body(&self, read: &QueuedRead) -> Result<Bytes, ErrorCode> {
+        let body = read.body.clone()?;
+        self.chroots.check(read.op, &body).map_err(|(_, code)| code)?;
+        Ok(body)
+    }
+
+    pub(super) fn carried(&self, read: &QueuedRead, rules: &Rules) -> CarriedRead {
+        CarriedRead {
+            conn: self.conn,
+            session: self.session,
+            ids: read.ids.clone(),
+            sees_client_addresses: self.sees_client_addresses(rules),
+            op: read.op,
+            body: self.checked_body(read),
+            started: Mutex::default(),
+        }
+    }
+
+    pub(super) fn read(&self, shared: &Shared, config: &ClientConfig, read: &QueuedRead) -> FinishedRead {
+        let (op, rules) = (read.op, &config.rules);
+        if let Some(finished) = read.carried.as_ref().and_then(|carried| carried.finish(shared, rules)) {
+            return finished;
+        }
+
+        let sees_client_addresses = self.sees_client_addresses(rules);
+        let context = ReadContext {
+            conn: self.conn,
+            session: self.session,
+            ids: &read.ids,
+            rules,
+            sees_client_addresses,
+        };
+        let result = self.checked_body(read).and_then(|body| {
             if op.is_keepers() {
                 return Ok((process_keeper_read(shared, context, op, body), None));
             }
 
             let mut request = decode(op, body)?;
             self.chroots.drop_foreign_watches(&mut request);
-            let reply = process_read(shared, context, &request);
-            match request {
-                Request::GetData { path, .. }
-                | Request::Exists { path, .. }
-                | Request::GetChildren { path, .. }
-                | Request::GetChildren2 { path, .. } => Ok((reply, Some(path))),
-                _ => Ok((reply, None)),
-            }
+            Ok((process_read(shared, context, &request), counted_path(request)))
         });
         result.unwrap_or_else(|code| (ReadReply::without_tree(shared, Err(code)), None))
     }
@@ -143,7 +166,7 @@ impl LongWork {
     /// Wakes the connection at the end.
     pub fn run(self) {
         let request = self.read.upgrade().and_then(|read| read.lock().request.take());
-        let result = request.map(|read| self.caller.read(&self.shared, &self.config, read));
+        let result = request.map(|read| self.caller.read(&self.shared, &self.config, &read));
 
         // The connection may have ended during the read, which may have set watches since.
         match self.read.upgrade() {

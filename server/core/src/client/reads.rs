@@ -40,7 +40,7 @@ impl ClientConn {
         self.long_reads.queue(LongWork { shared, config, caller: self.caller(), read, waker });
     }
 
-    fn caller(&self) -> ReadCaller {
+    pub(super) fn caller(&self) -> ReadCaller {
         let is_proxy = self.mobility.is_movable();
         ReadCaller {
             conn: self.conn,
@@ -64,8 +64,20 @@ impl ClientConn {
         }
 
         let (rules, backlog) = (&self.config.rules, &self.shared.backlog);
-        let weigh = || ReadCost::of(&self.shared, rules, self.session.id(), *op, body);
-        let cost = self.long_reads.take_cost().unwrap_or_else(weigh);
+        let weigh = || match &read.carried {
+            Some(carried) => carried.cost(&self.shared, rules),
+            None => {
+                let request = (self.session.id(), *op, &body[..]);
+                Some(ReadCost::of(
+                    &self.shared.tree.read(),
+                    &self.shared,
+                    rules,
+                    request,
+                    rules.atomic_nodes(),
+                ))
+            }
+        };
+        let Some(cost) = self.long_reads.take_cost().or_else(weigh) else { return false };
         let is_long = cost.work > rules.atomic_nodes();
 
         // While the backlog is full, only a small answer may be built.
@@ -96,14 +108,11 @@ impl ClientConn {
     pub(super) fn read(&mut self, now: Now, since: Instant, read: QueuedRead) {
         let (xid, op) = (read.xid, read.op);
         let finished = self.long_reads.take_result();
-        let finished = match self.read_keeper_node(&read) {
-            Some(response) => {
-                Some((ReadReply::without_tree(&self.shared, Ok(ReadAnswer::Whole(response))), None))
-            }
-            None => finished,
-        };
-        let (ReadReply { zxid, result, events }, path) =
-            finished.unwrap_or_else(|| self.caller().read(&self.shared, &self.config, read));
+        let (ReadReply { zxid, mut result, events }, mut path) =
+            finished.unwrap_or_else(|| self.caller().read(&self.shared, &self.config, &read));
+        if let Some(response) = self.read_keeper_node(&read) {
+            (result, path) = (Ok(ReadAnswer::Whole(response)), None);
+        }
 
         // The member may have released its tree since the request came.
         if zxid == Zxid::ZERO && self.shared.service() == Service::Nothing {

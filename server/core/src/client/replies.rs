@@ -10,7 +10,7 @@ use std::sync::atomic::Ordering;
 use zk_jute::request::{MultiResult, ReplyHeader, Response, WatcherEvent, xid};
 use zk_jute::{ErrorCode, OpCode, Writer, Zxid};
 
-use super::fifo::FifoStep;
+use super::fifo::{FifoStep, QueuedRead};
 use super::login::LOGIN_XID;
 use super::requests::NO_ZXID;
 use super::unwritten::UnwrittenReply;
@@ -18,7 +18,7 @@ use super::{ClientConn, CloseReason};
 use crate::effect::ClientMessage;
 use crate::input::ClientCommand;
 use crate::time::{Instant, Now};
-use crate::tree::{AnswerChunks, PlainRead, ReadAnswer};
+use crate::tree::ReadAnswer;
 
 impl ClientConn {
     /// Carries out requests in order, until a write is next or the output is full.
@@ -64,22 +64,15 @@ impl ClientConn {
     /// Sends held writes to the core as far as the limits allow. True if one was refused, whose answer may be
     /// next.
     fn release_writes(&mut self, now: Now) -> bool {
-        let may_carry_reads = !self.output_full() && !self.shared.backlog.is_tight();
-        let Self { fifo, flow, stats, commands, shared, identity, .. } = self;
-        let chroots = identity.chroots();
+        self.flow.give_back(&self.fifo);
+        if !self.fifo.has_held_writes() {
+            return false;
+        }
 
-        // The tree is locked only if a read is asked about, and then only once.
-        let mut tree = None;
-        let carry = |read: PlainRead<'_>| {
-            let tree = tree.get_or_insert_with(|| shared.tree.read());
-            let node = tree.node(read.path);
-            let may_carry = may_carry_reads
-                && chroots.contains(read.path)
-                && node.is_none_or(|node| read.is_quick(node, tree));
-            may_carry.then(|| node.map_or(0, |node| read.data_len(node)))
-        };
-
-        flow.give_back(fifo);
+        let may_carry = !self.output_full() && self.shared.backlog.is_ample();
+        let caller = self.caller();
+        let Self { fifo, flow, stats, commands, config, .. } = self;
+        let carry = may_carry.then_some(|read: &QueuedRead| caller.carried(read, &config.rules));
         let gate = |since, op| flow.gate(op, now.mono.ms_since(since), stats);
         fifo.release(carry, gate, |request| commands.push(ClientCommand::Request(request)))
     }
@@ -187,6 +180,7 @@ impl ClientConn {
             && !self.inbox.is_empty()
             && self.mobility.listed_watches().is_none()
             && !self.long_reads.is_away()
+            && !self.fifo.has_started_reads()
         {
             // The answer to a write must not overtake a read or a ping that waits for the lease.
             let withholds_replies = self.withholds_reads() && self.fifo.next_needs_lease();
@@ -223,6 +217,7 @@ impl ClientConn {
                 }
                 self.on_reply(now, xid, zxid, err, &response);
             }
+            ClientMessage::ReadsStarted { count, .. } => self.fifo.reads_started(count),
             ClientMessage::Event { .. } | ClientMessage::Burst { .. } if self.ending.refusal().is_some() => {}
             ClientMessage::Event { zxid, event } => self.write_event(zxid.0, &event),
             ClientMessage::Burst { zxid, events } => {
@@ -238,7 +233,7 @@ impl ClientConn {
     }
 
     fn on_reply(&mut self, now: Now, xid: i32, zxid: Zxid, err: i32, response: &Response) {
-        let Some((since, op, read)) = self.fifo.pop_sent(xid) else {
+        let Some((since, op)) = self.fifo.pop_sent(xid) else {
             return self.close(CloseReason::Internal(format!("reply to xid {xid} out of turn")));
         };
 
@@ -257,21 +252,11 @@ impl ClientConn {
             return self.check_chroot_login();
         }
 
-        // A large response follows its header in chunks.
-        self.unwritten.body = if err == 0 { AnswerChunks::of_large(response) } else { None };
-        let more = self.unwritten.body.as_ref().map_or(0, AnswerChunks::encoded_len);
-        let bytes = self.reply(now, since, (xid, op), zxid.0, (err, more), |w| {
-            if err == 0 && more == 0 {
+        self.reply(now, since, (xid, op), zxid.0, (err, 0), |w| {
+            if err == 0 {
                 response.encode(w);
             }
         });
-        self.write_body();
-
-        if err == 0
-            && let Some(read) = read.as_ref().and_then(|body| PlainRead::parse(op, body))
-        {
-            self.stats.read(read.path, bytes);
-        }
         if op == OpCode::CloseSession as i32 {
             self.close(CloseReason::SessionClosed);
         }

@@ -11,12 +11,12 @@ use zk_jute::request::{MultiHeader, Request, RequestHeader, next_part};
 use zk_jute::{ErrorCode, OpCode, Reader, Writer};
 
 use super::fifo::{FifoStep, QueuedRead, ReadyReply, ReceivedRequest};
-use super::frame::decode;
 use super::{ClientConn, CloseReason, eager};
 use crate::input::{ClientCommand, ClientRequest};
 use crate::pipeline::auth::{AuthRefusal, authenticate, authenticate_by_key};
 use crate::shared::Service;
 use crate::time::Now;
+use crate::tree::decode;
 
 /// Bodies below this are copied out of the buffer they came in, which is no smaller: a slice of it would hold
 /// all of it for as long as the request waits or its transaction is in memory.
@@ -192,7 +192,7 @@ impl ClientConn {
         let body = if self.fifo.is_empty() { body } else { body.map(copy_if_small) };
         self.fifo.push_local(
             received,
-            FifoStep::Read(QueuedRead { xid, op, body, ids: self.identity.ids().clone() }),
+            FifoStep::Read(QueuedRead { xid, op, body, ids: self.identity.ids().clone(), carried: None }),
         );
     }
 

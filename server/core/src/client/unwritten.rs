@@ -5,16 +5,20 @@ use std::sync::Arc;
 use zk_jute::Zxid;
 use zk_jute::request::WatcherEvent;
 
+use super::fifo::Fifo;
 use crate::Shared;
 use crate::backlog::{Backlog, BacklogCharge};
 use crate::pool::PoolReservation;
 use crate::time::Instant;
-use crate::tree::{AnswerChunks, ReadAnswer};
+use crate::tree::{AnswerChunks, CarriedRead, ReadAnswer};
 use crate::watch::Burst;
 
 /// An answer is counted again after this time, or when the tree has given up so many bytes.
 const COUNT_EVERY_MS: u64 = 250;
 const COUNT_AFTER: usize = 256 << 10;
+
+/// What a carried read counts while its client keeps up: a copy of small data, or one old page.
+const CARRIED_BYTES: usize = 8 << 10;
 
 /// The last count of an answer.
 #[derive(Clone, Copy, Debug)]
@@ -50,6 +54,7 @@ pub(super) struct Unwritten {
     pub reserved: PoolReservation,
     counted: Option<AnswerCount>,
     charge: BacklogCharge,
+    carried: BacklogCharge,
 }
 
 impl Unwritten {
@@ -61,6 +66,7 @@ impl Unwritten {
             reserved: PoolReservation::on(&backlog.answers),
             counted: None,
             charge: BacklogCharge::on(backlog),
+            carried: BacklogCharge::on(backlog),
         }
     }
 
@@ -74,14 +80,21 @@ impl Unwritten {
         self.charge.set(0);
     }
 
-    /// Counts the nodes that the answer holds and the tree has given up since, and returns their bytes.
+    pub(super) fn count_carried(&mut self, fifo: &Fifo) {
+        self.carried.set(fifo.carried_count() * CARRIED_BYTES);
+    }
+
+    /// Counts the nodes that the answer and the carried reads hold and the tree has given up since, and returns their bytes.
     /// Reserved bytes do not count.
-    pub(super) fn count(&mut self, shared: &Shared, now: Instant) -> usize {
+    pub(super) fn count(&mut self, shared: &Shared, fifo: &Fifo, now: Instant) -> usize {
         let waiting = self.reply.as_ref().and_then(|reply| match &reply.result {
             Ok(ReadAnswer::InChunks(chunks)) => Some(chunks),
             Ok(ReadAnswer::Whole(_)) | Err(_) => None,
         });
-        let Some(chunks) = waiting.or(self.body.as_ref()) else { return 0 };
+        let chunks = waiting.or(self.body.as_ref());
+        if chunks.is_none() && fifo.carried_count() == 0 {
+            return 0;
+        }
 
         let outdated = shared.tree.read().outdated_bytes();
         let is_current = |count: &AnswerCount| {
@@ -89,7 +102,12 @@ impl Unwritten {
         };
         let count = self.counted.filter(is_current).unwrap_or_else(|| {
             let tree = shared.tree.read().clone();
-            AnswerCount { at: now, outdated, bytes: chunks.bytes_beside(&tree) }
+            let of_answer = chunks.map_or(0, |chunks| chunks.bytes_beside(&tree));
+            AnswerCount {
+                at: now,
+                outdated,
+                bytes: of_answer + CarriedRead::bytes_beside(fifo.carried_reads(), &tree),
+            }
         });
 
         let bytes = self.counted.insert(count).bytes;

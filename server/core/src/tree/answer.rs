@@ -6,7 +6,6 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use zk_jute::records::Stat;
 use zk_jute::request::{MultiHeader, Response};
 use zk_jute::{ErrorCode, OpCode, Writer};
@@ -40,8 +39,6 @@ pub(super) enum AnswerEntry {
         node: KeptNode,
         with_stat: bool,
     },
-    /// An answer of the core.
-    Shared(Bytes, Stat),
     Error(ErrorCode),
     Stat(Stat),
     Listing(Listing),
@@ -93,7 +90,6 @@ impl AnswerEntry {
                 let stat = if *with_stat { Stat::ENCODED_LEN } else { 0 };
                 (names, INT + node.num_children() * INT + names + stat)
             }
-            Self::Shared(data, _) => (data.len(), INT + data.len() + Stat::ENCODED_LEN),
             Self::Error(_) => (0, INT),
             Self::Stat(_) => (0, Stat::ENCODED_LEN),
             Self::Listing(listing) => (listing.encoded_len(), listing.encoded_len()),
@@ -104,7 +100,7 @@ impl AnswerEntry {
 
     const fn header(&self) -> MultiHeader {
         let (op, err) = match self {
-            Self::Data { .. } | Self::Shared(..) => (OpCode::GetData, 0),
+            Self::Data { .. } => (OpCode::GetData, 0),
             Self::Children { with_stat: false, .. } => (OpCode::GetChildren, 0),
             Self::Children { with_stat: true, .. } => (OpCode::GetChildren2, 0),
             Self::Stat(_) => (OpCode::Exists, 0),
@@ -123,7 +119,6 @@ impl AnswerEntry {
                 let node = node.node();
                 return encode_data((node.data(), &node.client_stat()), done, w, until);
             }
-            Self::Shared(data, stat) => return encode_data((Some(data), stat), done, w, until),
             Self::Children { node, with_stat, .. } => {
                 let node = node.node();
                 let after = if let EncodedAnswer::UpTo(last) = done {
@@ -187,12 +182,6 @@ fn encode_bytes(
 }
 
 impl AnswerChunks {
-    /// `None` if `response` is small enough to be encoded at once.
-    pub(crate) fn of_large(response: &Response) -> Option<Self> {
-        let Response::Data(Some(data), stat) = response else { return None };
-        (data.len() > SMALL_DATA).then(|| Self::single(AnswerEntry::Shared(data.clone(), *stat)))
-    }
-
     pub(super) fn single(entry: AnswerEntry) -> Self {
         Self {
             len: entry.sizes().1,
@@ -247,7 +236,6 @@ impl AnswerChunks {
             AnswerEntry::Data { path, node } | AnswerEntry::Children { path, node, .. } => {
                 path.len() + node.bytes_beside(tree.place(path))
             }
-            AnswerEntry::Shared(data, _) => data.len(),
             AnswerEntry::Listing(listing) => listing.bytes_beside(tree),
             AnswerEntry::Paths(bytes) => bytes.capacity(),
             AnswerEntry::Error(_) | AnswerEntry::Stat(_) | AnswerEntry::Failed(..) => 0,

@@ -16,7 +16,8 @@ use zk_jute::{ErrorCode, OpCode, Writer};
 use super::answer::{AnswerChunks, AnswerEntry, LazyEntries, ReadAnswer};
 use super::listing::Listing;
 use super::node::Place;
-use super::read::{MULTI_READ_MAX, Reader};
+use super::read::{MULTI_READ_MAX, Reader, decode};
+use super::read_context::ReadStart;
 use super::{DataTree, Node, ReadContext, ReadReply};
 use crate::Shared;
 use crate::config::Rules;
@@ -35,24 +36,41 @@ const KEPT_PARTS: usize = 256;
 
 /// Answers a list of Keeper, or a `multiRead` in its dialect.
 pub fn process_keeper_read(shared: &Shared, context: ReadContext<'_>, op: OpCode, body: Bytes) -> ReadReply {
-    let (watched, permissions) = (watched_parts(op, &body), &Permissions::default());
-    let (checked, tree) = {
-        // No change may fall between the watches and the clone.
-        let tree = shared.tree.read();
-        let reader = Reader { tree: &tree, shared, context, permissions };
-        let checked = watched.and_then(|parts| parts.iter().try_for_each(|part| watch(&reader, part)));
-        (checked, Arc::new(tree.clone()))
-    };
-    let mut reader = PartsReader::new(&tree, context.ids, context.rules, permissions);
-    let chunks = checked.and_then(|()| match op {
-        OpCode::KeeperMultiRead => reader.all(body),
-        _ => reader.one(&decode(op, body)?).map(AnswerChunks::single),
-    });
-    ReadReply { zxid: tree.last_processed(), result: chunks.map(ReadAnswer::InChunks), events: Vec::new() }
+    let watched = watched_parts(op, &body);
+    let start = start_keeper_read(&shared.tree.read(), shared, context, watched);
+    match start {
+        ReadStart::Answered(reply) => reply,
+        ReadStart::FromClone(clone) => finish_keeper_read(&clone, context, op, body),
+    }
 }
 
-fn decode(op: OpCode, body: Bytes) -> Result<Request, ErrorCode> {
-    Request::decode(op, &mut zk_jute::Reader::new(body)).map_err(|_| ErrorCode::MarshallingError)
+/// `watched` is the result of [`watched_parts`].
+pub(super) fn start_keeper_read(
+    tree: &DataTree,
+    shared: &Shared,
+    context: ReadContext<'_>,
+    watched: Result<Vec<Request>, ErrorCode>,
+) -> ReadStart {
+    let reader = Reader { tree, shared, context, permissions: &Permissions::default() };
+    match watched.and_then(|parts| parts.iter().try_for_each(|part| watch(&reader, part))) {
+        Ok(()) => ReadStart::FromClone(Arc::new(tree.clone())),
+        Err(code) => ReadStart::Answered(ReadReply::at(tree, Err(code))),
+    }
+}
+
+pub(super) fn finish_keeper_read(
+    clone: &Arc<DataTree>,
+    context: ReadContext<'_>,
+    op: OpCode,
+    body: Bytes,
+) -> ReadReply {
+    let permissions = Permissions::default();
+    let mut reader = PartsReader::new(clone, context.ids, context.rules, &permissions);
+    let chunks = match op {
+        OpCode::KeeperMultiRead => reader.all(body),
+        _ => decode(op, body).and_then(|request| reader.one(&request)).map(AnswerChunks::single),
+    };
+    ReadReply::at(clone, chunks.map(ReadAnswer::InChunks))
 }
 
 fn next_read(parts: &mut zk_jute::Reader) -> Result<Option<Request>, ErrorCode> {
@@ -60,7 +78,7 @@ fn next_read(parts: &mut zk_jute::Reader) -> Result<Option<Request>, ErrorCode> 
 }
 
 /// Checks the whole request, and returns the reads that may set a watch.
-fn watched_parts(op: OpCode, body: &Bytes) -> Result<Vec<Request>, ErrorCode> {
+pub(super) fn watched_parts(op: OpCode, body: &Bytes) -> Result<Vec<Request>, ErrorCode> {
     if op != OpCode::KeeperMultiRead {
         return Ok(vec![decode(op, body.clone())?]);
     }

@@ -13,6 +13,7 @@ mod acl_table;
 mod answer;
 mod apply;
 mod batch;
+mod carried_read;
 mod change;
 mod closing;
 mod counters;
@@ -60,6 +61,8 @@ use crate::znode::path::ROOT;
 pub use answer::{AnswerChunks, ReadAnswer};
 pub use apply::{AppliedTxn, SessionChange};
 pub use batch::NodeBatch;
+pub use carried_read::CarriedRead;
+pub(crate) use carried_read::FinishedRead;
 pub use closing::{CLOSING_TIMEOUT, SPLIT_CXID, first_of_chunk};
 pub use digest::{
     DIGEST_LOG_INTERVAL, DIGEST_LOG_LIMIT, DIGEST_VERSION, DigestLog, DigestMismatch, node_digest,
@@ -80,6 +83,7 @@ pub(crate) use plain_read::PlainRead;
 pub use quota::{QuotaError, StatsTrack, check_quota_node};
 pub(crate) use quota_roots::QuotaRoots;
 pub use read::process_read;
+pub(crate) use read::{counted_path, decode};
 pub use read_context::{ReadContext, ReadReply};
 pub(crate) use read_cost::ReadCost;
 pub(crate) use share_table::ShareTable;

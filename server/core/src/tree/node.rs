@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use zk_jute::records::{Stat, StatPersisted};
 
 use super::ephemeral::EphemeralType;
@@ -125,14 +124,6 @@ impl<'a> Node<'a> {
     /// The data; `None` is jute's null, which is not the same as empty.
     pub const fn data(&self) -> Option<&'a [u8]> {
         self.data
-    }
-
-    /// A copy of the data. A node that is not in a page shares it instead.
-    pub(super) fn owned_data(&self) -> Option<Bytes> {
-        match self.full {
-            Some(full) => full.data.clone().map(Bytes::from_owner),
-            None => self.data.map(Bytes::copy_from_slice),
-        }
     }
 
     /// Bytes of data, 0 for null.

@@ -2,7 +2,6 @@
 
 use zk_jute::consts::perms;
 use zk_jute::records::Id;
-use zk_jute::request::Response;
 use zk_jute::{ErrorCode, OpCode, Writer, keeper};
 
 use super::answer::SMALL_DATA;
@@ -53,7 +52,7 @@ impl<'a> PlainRead<'a> {
         self.data_len(node) <= SMALL_DATA && (!tree.acls.has_long_list() || tree.acl(node).len() <= SHORT_ACL)
     }
 
-    pub(crate) fn data_len(self, node: Node<'_>) -> usize {
+    fn data_len(self, node: Node<'_>) -> usize {
         if self.with_data { node.data_len() } else { 0 }
     }
 
@@ -62,13 +61,5 @@ impl<'a> PlainRead<'a> {
             w.buffer(node.data());
         }
         node.client_stat().encode(w);
-    }
-
-    pub(crate) fn response(self, node: Node<'_>) -> Response {
-        if self.with_data {
-            Response::Data(node.owned_data(), node.client_stat())
-        } else {
-            Response::Stat(node.client_stat())
-        }
     }
 }

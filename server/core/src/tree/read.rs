@@ -6,14 +6,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::MutexGuard;
-use zk_jute::ErrorCode;
 use zk_jute::consts::perms;
 use zk_jute::records::{Acl, Id};
 use zk_jute::request::{ClientInfo, Request, Response};
+use zk_jute::{ErrorCode, OpCode};
 
 use super::answer::{AnswerChunks, AnswerEntry, ReadAnswer, SMALL_DATA};
 use super::node::Place;
-use super::read_context::{ReadContext, ReadReply};
+use super::read_context::{ReadContext, ReadReply, ReadStart};
 use super::set_watches::set_watches;
 use super::{CONFIG_NODE, DataTree, Node};
 use crate::Shared;
@@ -37,28 +37,65 @@ fn without_client_addresses(config: Node<'_>) -> Response {
 ///
 /// [`ErrorCode::Unimplemented`] if `request` is no read: those go to the core.
 pub fn process_read(shared: &Shared, context: ReadContext<'_>, request: &Request) -> ReadReply {
-    let permissions = &Permissions::default();
-    let read = |tree: &DataTree| {
-        (tree.last_processed(), Reader { tree, shared, context, permissions }.answer(request))
-    };
-    let (zxid, result) = match request {
-        Request::SetWatches { .. } | Request::SetWatches2 { .. } => {
-            let is_hidden = |tree: &DataTree, path: &str| {
-                matches!(
-                    Reader { tree, shared, context, permissions }.readable(path, perms::READ),
-                    Err(ErrorCode::NoAuth)
-                )
-            };
-            return set_watches(shared, context, request, is_hidden);
-        }
-        // These may visit millions of nodes, and set no watches, so they read a clone of the tree.
-        Request::GetAllChildrenNumber { .. } | Request::GetEphemerals { .. } | Request::MultiRead(_) => {
-            let tree_snapshot = shared.tree.read().clone();
-            read(&tree_snapshot)
-        }
-        _ => read(&shared.tree.read()),
-    };
-    ReadReply { zxid, result, events: Vec::new() }
+    if matches!(request, Request::SetWatches { .. } | Request::SetWatches2 { .. }) {
+        let permissions = &Permissions::default();
+        let is_hidden = |tree: &DataTree, path: &str| {
+            matches!(
+                Reader { tree, shared, context, permissions }.readable(path, perms::READ),
+                Err(ErrorCode::NoAuth)
+            )
+        };
+        return set_watches(shared, context, request, is_hidden);
+    }
+
+    let start = start_read(&shared.tree.read(), shared, context, request);
+    match start {
+        ReadStart::Answered(reply) => reply,
+        ReadStart::FromClone(clone) => finish_read(&clone, shared, context, request),
+    }
+}
+
+pub(super) fn start_read(
+    tree: &DataTree,
+    shared: &Shared,
+    context: ReadContext<'_>,
+    request: &Request,
+) -> ReadStart {
+    match request {
+        // These may visit millions of nodes or copy a long ACL, and set no watches.
+        Request::GetAllChildrenNumber { .. }
+        | Request::GetEphemerals { .. }
+        | Request::MultiRead(_)
+        | Request::GetAcl { .. } => ReadStart::FromClone(Arc::new(tree.clone())),
+        _ => ReadStart::Answered(finish_read(tree, shared, context, request)),
+    }
+}
+
+pub(super) fn finish_read(
+    tree: &DataTree,
+    shared: &Shared,
+    context: ReadContext<'_>,
+    request: &Request,
+) -> ReadReply {
+    ReadReply::at(
+        tree,
+        Reader { tree, shared, context, permissions: &Permissions::default() }.answer(request),
+    )
+}
+
+pub(crate) fn decode(op: OpCode, body: Bytes) -> Result<Request, ErrorCode> {
+    Request::decode(op, &mut zk_jute::Reader::new(body)).map_err(|_| ErrorCode::MarshallingError)
+}
+
+/// The path for the statistics of reads.
+pub(crate) fn counted_path(request: Request) -> Option<Arc<str>> {
+    match request {
+        Request::GetData { path, .. }
+        | Request::Exists { path, .. }
+        | Request::GetChildren { path, .. }
+        | Request::GetChildren2 { path, .. } => Some(path),
+        _ => None,
+    }
 }
 
 fn in_chunks(entry: AnswerEntry) -> ReadAnswer {

@@ -1,9 +1,12 @@
 //! What a read takes and returns.
 
+use std::sync::Arc;
+
 use zk_jute::records::Id;
 use zk_jute::request::WatcherEvent;
 use zk_jute::{ErrorCode, SessionId, Zxid};
 
+use super::DataTree;
 use super::answer::ReadAnswer;
 use crate::Shared;
 use crate::config::Rules;
@@ -32,8 +35,20 @@ pub struct ReadReply {
     pub events: Vec<WatcherEvent>,
 }
 
+/// A read has two steps. Its *start* takes a short time, under a lock of the tree, so no change falls between its watches and the
+/// state that it sees. What may take long follows without a lock, from a clone of the tree.
+#[derive(Debug)]
+pub(super) enum ReadStart {
+    Answered(ReadReply),
+    FromClone(Arc<DataTree>),
+}
+
 impl ReadReply {
+    pub(super) fn at(tree: &DataTree, result: Result<ReadAnswer, ErrorCode>) -> Self {
+        Self { zxid: tree.last_processed(), result, events: Vec::new() }
+    }
+
     pub(crate) fn without_tree(shared: &Shared, result: Result<ReadAnswer, ErrorCode>) -> Self {
-        Self { zxid: shared.tree.read().last_processed(), result, events: Vec::new() }
+        Self::at(&shared.tree.read(), result)
     }
 }

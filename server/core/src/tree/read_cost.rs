@@ -22,7 +22,7 @@ const SAMPLE: usize = 4096;
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ReadCost {
-    /// The nodes and the entries of ACLs that it visits. The count ends beyond [`Rules::atomic_nodes`].
+    /// The nodes and the entries of ACLs that it visits.
     pub work: usize,
     /// The bytes to reserve until its answer is sent, or 0. A vector that grows takes up to twice its length.
     pub own: usize,
@@ -31,8 +31,15 @@ pub(crate) struct ReadCost {
 }
 
 impl ReadCost {
-    pub(crate) fn of(shared: &Shared, rules: &Rules, session: SessionId, op: OpCode, body: &[u8]) -> Self {
-        let (tree, most, count) = (shared.tree.read(), rules.atomic_nodes(), body.len() / PART_LEAST);
+    /// The count of the work ends beyond `most`.
+    pub(crate) fn of(
+        tree: &DataTree,
+        shared: &Shared,
+        rules: &Rules,
+        (session, op, body): (SessionId, OpCode, &[u8]),
+        most: usize,
+    ) -> Self {
+        let count = body.len() / PART_LEAST;
         let mut cost = Self { work: 1 + body.len() / PART_USUAL, own: 0, shared: 0 };
         cost.own = match op {
             OpCode::MultiRead => {
@@ -57,10 +64,9 @@ impl ReadCost {
         while cost.work <= most
             && let Some((op, path)) = doubtful.next()
         {
-            cost.add(&tree, op, &String::from_utf8_lossy(path), most);
+            cost.add(tree, op, &String::from_utf8_lossy(path), most);
         }
         let all_paths = tree.approximate_data_size() as usize + 4 * tree.node_count();
-        drop(tree);
         if cost.work > most {
             let lists = parts(op, body).filter(|(op, _)| *op == OpCode::ListRecursive).count();
             cost.own += 2 * all_paths.saturating_mul(lists).min(rules.max_buffer.max(MULTI_READ_MAX));

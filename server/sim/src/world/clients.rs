@@ -67,7 +67,7 @@ impl World {
             Link::Connecting if now.saturating_sub(client.last_sent) > max_wait => self.client_hangs_up(id),
             Link::Connecting => {}
             Link::Up if waits => self.client_hangs_up(id),
-            Link::Up => self.client_asks(id),
+            Link::Up => (0..self.options.burst()).for_each(|_| self.client_asks(id)),
         }
     }
 
@@ -75,7 +75,7 @@ impl World {
         let now = self.event_queue.now();
         let client = &self.clients[id];
         let idle = now - client.last_sent > client.timeout_ms as u64 * MS / 3;
-        let headroom = client.pending.len() < SimClient::PIPELINE;
+        let headroom = client.pending.len() < self.options.pipeline();
         let closing = client.pending.back().is_some_and(|pending| pending.request == Request::CloseSession);
         if self.faults_enabled && !client.scripted && headroom && !closing {
             // Some libraries ping although they are busy.

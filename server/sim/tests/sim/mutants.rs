@@ -45,6 +45,8 @@ pub(crate) const CAUGHT_BY: &[(&str, u64)] = &[
     ("multi_read_without_watches", 10),
     ("dialect_stays_behind", 31),
     ("reads_see_later_write", 194),
+    ("carried_read_of_present_tree", 4),
+    ("carried_watch_is_lost", 4),
     ("partial_packet_is_silence", 54),
     ("leases_wait_behind_data", 14),
     ("unheard_voter_lacks_extensions", 10),

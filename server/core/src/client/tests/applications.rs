@@ -70,7 +70,7 @@ impl Rig {
         let (config, shared) = (self.conn.config.clone(), self.shared.clone());
         let conn =
             ClientConn::new(ConnId(100 + number), [10, 0, 0, 1].into(), config, shared.clone(), self.now);
-        let mut rig = Self { shared, conn, input: BytesMut::new(), ..*self };
+        let mut rig = Self { shared, conn, input: BytesMut::new(), carried: BTreeMap::new(), ..*self };
         rig.connect(request);
         rig.push(ClientMessage::Established { session: SESSION, timeout_ms: TIMEOUT_MS as i32 });
         rig.log_in(user);

@@ -122,7 +122,9 @@ fn no_multi_no_pipeline_and_no_resumed_watch_leaves_the_chroot() {
     (3..)
         .zip([set("/apps/a"), get("/apps/ab", false), set("/apps/a")])
         .for_each(|(xid, request)| rig.send(xid, &request));
-    assert_eq!(rig.sent(), [3], "the core would answer the read");
+    assert_eq!(rig.sent(), [3, 5]);
+    [3, 5].into_iter().for_each(|xid| rig.reply(xid, 0, Response::Empty));
+    assert!(matches!(rig.packets()[1], Packet::Reply { xid: 4, err, .. } if err == ErrorCode::NoAuth as i32));
 }
 
 /// Fault: a client that only repeated its login kept its connection, and got events.

@@ -70,10 +70,17 @@ fn asking(member: &Rig, (request, op): &(Request, OpCode)) -> Rig {
 
 #[test]
 fn no_read_takes_more_than_it_has_reserved() {
-    let member = member();
+    let (member, rules) = (member(), Rules::default());
     for read in large_reads() {
         let body = Writer::build(|w| read.0.encode(w));
-        let reserved = ReadCost::of(&member.shared, &Rules::default(), SESSION, read.1, &body).own;
+        let reserved = ReadCost::of(
+            &member.shared.tree.read(),
+            &member.shared,
+            &rules,
+            (SESSION, read.1, &body),
+            rules.atomic_nodes(),
+        )
+        .own;
         let mut rig = asking(&member, &read);
         let peak = measure(|| rig.drive()).bytes_max as usize;
         assert!(

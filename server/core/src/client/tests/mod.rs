@@ -14,7 +14,8 @@ mod pipelining;
 mod requests;
 mod sharing;
 
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
 
 use bytes::{Bytes, BytesMut};
 use zk_jute::records::Acl;
@@ -28,11 +29,14 @@ use crate::config::Rules;
 use crate::effect::ClientMessage;
 use crate::input::{ClientCommand, ClientRequest, ConnId};
 use crate::time::{Instant, Now};
+use crate::tree::CarriedRead;
 
 const SESSION: SessionId = SessionId(0x0100_0000_0000_0001);
 const CONN: ConnId = ConnId(7);
 
 struct Rig {
+    /// The reads that the writes at the core carry, by the xid of each write.
+    carried: BTreeMap<i32, Vec<Weak<CarriedRead>>>,
     shared: Arc<Shared>,
     conn: ClientConn,
     input: BytesMut,
@@ -61,7 +65,7 @@ impl Rig {
         let now = Now { mono: Instant(5_000_000_000), wall_ms: 1_700_000_000_000 };
         let peer = "10.0.0.1".parse().expect("an address");
         let conn = ClientConn::new(CONN, peer, Arc::new(config), shared.clone(), now);
-        Self { shared, conn, input: BytesMut::new(), now, next: 1 }
+        Self { carried: BTreeMap::new(), shared, conn, input: BytesMut::new(), now, next: 1 }
     }
 
     /// After the handshake, its response read.
@@ -110,7 +114,23 @@ impl Rig {
         self.drive();
     }
 
+    /// Does what the core does before it applies the write `xid`, unless that is done. The connection does not run.
+    fn start_reads(&mut self, xid: i32) {
+        let Some(reads) = self.carried.remove(&xid) else { return };
+        let tree = self.shared.tree.read();
+        reads.iter().for_each(|read| CarriedRead::start(read, &tree, &self.shared, &self.conn.config.rules));
+        self.conn
+            .inbox()
+            .push(ClientMessage::ReadsStarted { zxid: tree.last_processed(), count: reads.len() });
+        drop(tree);
+
+        // The write has a later zxid than its reads.
+        self.next = self.shared.tree.read().last_processed().0 + 1;
+        self.apply(OpCode::Error, Txn::Error { err: 0 });
+    }
+
     fn reply(&mut self, xid: i32, err: i32, response: Response) {
+        self.start_reads(xid);
         let zxid = self.shared.tree.read().last_processed();
         self.push(ClientMessage::Reply { xid, zxid, err, response });
     }
@@ -132,7 +152,15 @@ impl Rig {
     }
 
     fn commands(&mut self) -> Vec<ClientCommand> {
-        self.conn.drain_commands().collect()
+        let commands: Vec<_> = self.conn.drain_commands().collect();
+        for command in &commands {
+            if let ClientCommand::Request(write) = command
+                && !write.reads.is_empty()
+            {
+                self.carried.insert(write.xid, write.reads.clone());
+            }
+        }
+        commands
     }
 
     /// xids of the requests that went to the core since the last call.

@@ -57,10 +57,10 @@ fn writes_go_out_at_once_behind_writes() {
 
 /// Otherwise the read could see what a later request of the same client wrote.
 #[test]
-fn a_write_waits_for_the_reads_before_it() {
+fn a_write_that_cannot_carry_the_reads_before_it_waits_for_them() {
     let mut rig = Rig::connected();
     rig.create("/a");
-    rig.send(1, &set("/a"));
+    rig.send(1, &Request::Sync { path: "/".into() });
     rig.send(2, &get("/a", true));
     rig.send(3, &set("/a"));
     rig.send(4, &set("/a"));

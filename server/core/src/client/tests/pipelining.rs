@@ -3,17 +3,21 @@
 use zk_jute::ErrorCode;
 
 use super::*;
+use crate::client::CloseReason;
+use crate::input::ClientRequest;
 
-/// The xids of the writes that went to the core, each with those of its reads.
-fn at_the_core(rig: &mut Rig) -> Vec<(i32, Vec<i32>)> {
-    let xids = |command| match command {
-        ClientCommand::Request(write) => Some((write.xid, write.reads.iter().map(|read| read.xid).collect())),
-        _ => None,
-    };
-    rig.commands().into_iter().filter_map(xids).collect()
+/// The writes that went to the core.
+fn at_the_core(rig: &mut Rig) -> Vec<ClientRequest> {
+    let write = |command| if let ClientCommand::Request(write) = command { Some(write) } else { None };
+    rig.commands().into_iter().filter_map(write).collect()
 }
 
-fn sent(requests: &[Request]) -> (Rig, Vec<(i32, Vec<i32>)>) {
+/// The xid of each write, with the number of reads that it carries.
+fn carrying(writes: &[ClientRequest]) -> Vec<(i32, usize)> {
+    writes.iter().map(|write| (write.xid, write.reads.len())).collect()
+}
+
+fn sent(requests: &[Request]) -> (Rig, Vec<ClientRequest>) {
     let mut rig = Rig::connected();
     rig.create("/large");
     rig.apply(
@@ -25,37 +29,67 @@ fn sent(requests: &[Request]) -> (Rig, Vec<(i32, Vec<i32>)>) {
     (rig, writes)
 }
 
-#[test]
-fn plain_reads_go_to_the_core_with_the_next_write_and_are_answered_in_order() {
-    let exists = Request::Exists { path: "/large".into(), watch: false };
-    let (mut rig, writes) =
-        sent(&[set("/a"), get("/a", false), Request::Ping, exists, set("/a"), get("/large", false)]);
-    assert_eq!(writes, [(1, vec![]), (5, vec![2, 4])]);
-    for xid in [1, 2, 4, 5] {
-        rig.reply(xid, ErrorCode::NoNode as i32, Response::Empty);
-    }
-    assert_eq!(rig.xids(), [1, 2, -2, 4, 5, 6]);
+fn list(path: &str) -> Request {
+    Request::GetChildren { path: path.into(), watch: false }
 }
 
 #[test]
-fn any_other_read_stops_the_next_write() {
-    let (sync, plain) = (Request::Sync { path: "/".into() }, get("/a", false));
+fn each_kind_of_read_goes_with_the_next_write_and_is_answered_in_order() {
     let login = Request::Auth { kind: 0, scheme: "digest".into(), auth: "u:p".into() };
-    let list = Request::GetChildren { path: "/".into(), watch: false };
+    let count = Request::GetAllChildrenNumber { path: "/".into() };
+    let reads = [get("/large", true), list("/"), Request::MultiRead(vec![list("/")]), count, Request::WhoAmI];
+    let (mut rig, writes) =
+        sent(&[&[set("/a")], &reads[..], &[Request::Ping, login, set("/a"), list("/")]].concat());
+    assert_eq!(carrying(&writes), [(1, 0), (9, 5)]);
+
+    rig.reply(1, ErrorCode::NoNode as i32, Response::Empty);
+    assert_eq!(rig.xids(), [1]);
+
+    rig.reply(9, ErrorCode::NoNode as i32, Response::Empty);
+    assert_eq!(rig.xids(), [2, 3, 4, 5, 6, -2, 8, 9, 10]);
+}
+
+#[test]
+fn a_request_without_a_transaction_carries_no_read_and_starts_none() {
+    let (sync, read) = (Request::Sync { path: "/".into() }, get("/a", false));
     for requests in [
-        vec![set("/a"), get("/a", true), set("/a")],
-        vec![set("/a"), plain.clone(), get("/large", false), set("/a")],
-        vec![set("/a"), list, set("/a")],
-        vec![set("/a"), plain.clone(), login, set("/a")],
-        vec![sync.clone(), plain.clone(), set("/a")],
-        vec![set("/a"), plain.clone(), sync],
-        vec![set("/a"), plain, Request::CloseSession],
+        vec![sync.clone(), read.clone(), set("/a")],
+        vec![set("/a"), read.clone(), sync],
+        vec![set("/a"), read, Request::CloseSession],
     ] {
         let (mut rig, writes) = sent(&requests);
-        assert_eq!(writes, [(1, vec![])], "{requests:?}");
+        assert_eq!(carrying(&writes), [(1, 0)], "{requests:?}");
         rig.reply(1, ErrorCode::NoNode as i32, Response::Empty);
-        assert_eq!(at_the_core(&mut rig), [(requests.len() as i32, vec![])], "{requests:?}");
+        assert_eq!(carrying(&at_the_core(&mut rig)), [(3, 0)], "{requests:?}");
     }
+}
+
+#[test]
+fn a_long_read_sees_the_tree_of_its_start() {
+    let count = Request::GetAllChildrenNumber { path: "/large".into() };
+    let (mut rig, writes) = sent(&[set("/a"), count, set("/a")]);
+    (0..3000).for_each(|number| _ = rig.create(&format!("/large/{number}")));
+    rig.reply(1, ErrorCode::NoNode as i32, Response::Empty);
+
+    rig.start_reads(writes[1].xid);
+    rig.create("/large/later");
+    rig.reply(3, ErrorCode::NoNode as i32, Response::Empty);
+
+    let packets = rig.packets();
+    assert!(
+        matches!(&packets[..], [_, Packet::Reply { xid: 2, body, .. }, _] if body[..] == 3000_i32.to_be_bytes()),
+        "{packets:?}"
+    );
+}
+
+#[test]
+fn a_closed_connection_gets_no_watch() {
+    let (mut rig, writes) = sent(&[set("/a"), get("/large", true), set("/a")]);
+    rig.conn.close(CloseReason::ByServer);
+
+    rig.start_reads(writes[1].xid);
+
+    assert!(rig.shared.watches.lock().is_empty());
 }
 
 #[test]
@@ -80,19 +114,33 @@ fn a_read_has_the_same_answer_with_and_without_a_write_before_it() {
     }
 }
 
+#[test]
+fn the_carried_reads_are_bounded_and_none_is_carried_while_memory_is_short() {
+    let carried = |backlog_limit| {
+        let mut rig = Rig::connected();
+        rig.shared.backlog.set_limit(backlog_limit);
+        (1..=900).for_each(|xid| rig.send(xid, &if xid % 2 == 1 { set("/a") } else { list("/") }));
+        at_the_core(&mut rig).iter().map(|write| write.reads.len()).sum::<usize>()
+    };
+
+    assert_eq!((carried(1 << 30), carried(1 << 20)), (256, 34));
+}
+
 /// Fault: the core copied the data for each read, and the inbox closed the connection for those bytes.
 #[test]
-fn few_reads_are_at_the_core_and_a_node_that_has_grown_is_sent_in_chunks() {
+fn large_answers_to_carried_reads_are_sent_in_chunks() {
     let mut rig = Rig::connected_with(|config| config.output_max = 1000);
-    rig.shared.backlog.set_limit(1 << 20);
-    for xid in 1..=200 {
-        rig.send(xid, &if xid % 2 == 1 { set("/a") } else { get("/a", false) });
+    rig.shared.backlog.set_limit(4 << 20);
+    rig.create("/a");
+    (1..=129).for_each(|xid| rig.send(xid, &if xid % 2 == 1 { set("/a") } else { get("/a", false) }));
+    rig.apply(
+        OpCode::SetData,
+        Txn::SetData { path: "/a".into(), data: Some(vec![7; 100_000].into()), version: 1 },
+    );
+    for write in at_the_core(&mut rig) {
+        rig.reply(write.xid, 0, Response::Empty);
     }
-    assert_eq!(at_the_core(&mut rig).iter().map(|(_, reads)| reads.len()).sum::<usize>(), 64);
-    let grown = Response::Data(Some(vec![7; 100_000].into()), zk_jute::records::Stat::default());
-    for xid in 1..=129 {
-        rig.reply(xid, 0, if xid % 2 == 1 { Response::Empty } else { grown.clone() });
-    }
+
     let mut output = Vec::new();
     while !rig.conn.output().is_empty() {
         assert!(rig.conn.output().len() < 2000);
@@ -100,9 +148,9 @@ fn few_reads_are_at_the_core_and_a_node_that_has_grown_is_sent_in_chunks() {
         rig.conn.consume_output(rig.conn.output().len());
         rig.drive();
     }
-    let (packets, body) = (parse_packets(&output), Writer::build(|w| grown.encode(w)));
-    assert_eq!((packets.len(), rig.conn.closing()), (130, None));
-    assert!(matches!(&packets[127], Packet::Reply { xid: 128, body: found, .. } if *found == body));
+    let packets = parse_packets(&output);
+    assert_eq!((packets.len(), rig.conn.closing()), (129, None));
+    assert!(matches!(&packets[127], Packet::Reply { xid: 128, body, .. } if body.len() > 100_000));
 }
 
 #[test]

@@ -200,8 +200,9 @@ impl Prep {
         working: &mut dyn FnMut(),
     ) -> Option<LoggedTxn> {
         let (nodes, bytes) = (self.rules.atomic_nodes(), self.rules.atomic_nodes() * USUAL_PART);
+        // A client that pipelines may close its session before the tree has any of its nodes.
         let is_long_close = request.op == OpCode::CloseSession as i32
-            && tree.ephemerals_count_of(request.session) > nodes
+            && self.overlay.ephemerals(tree, request.session, nodes + 1).len() > nodes
             && tree.closes_at_once(request.session, &self.rules);
         if is_long_close || request.body.len() > bytes && request.parsed_bytes() > bytes {
             return None;

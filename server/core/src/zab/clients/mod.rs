@@ -13,20 +13,19 @@
 mod parking;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use zk_jute::request::{MultiResult, Request, Response};
 use zk_jute::txn::{LoggedTxn, Txn};
 use zk_jute::{Epoch, ErrorCode, OpCode, Reader, SessionId, Zxid};
 
-use crate::config::Rules;
 use crate::effect::{ClientMessage, Effect, Sink};
-use crate::input::{ClientCommand, ClientRequest, ConnId, EarlierRead};
+use crate::input::{ClientCommand, ClientRequest, ConnId};
 use crate::mutants::{mutant, mutate};
 use crate::pipeline::keeper_answer;
 use crate::time::Instant;
-use crate::tree::{AppliedTxn, DataTree, PlainRead, SPLIT_CXID};
+use crate::tree::{AppliedTxn, CarriedRead, SPLIT_CXID};
 
 /// The xid of the transaction without effect that a leader logs when a client resumes its session.
 pub(crate) const RESUMED_CXID: i32 = i32::MIN + 1;
@@ -116,8 +115,7 @@ pub(crate) struct Clients {
     pub deferred: VecDeque<(ConnId, ClientCommand)>,
     outstanding: u64,
     outstanding_bytes: usize,
-    /// While this is false, no request in `waiting` has *earlier reads*: reads that its client sent between the write before and
-    /// this one, and that must see the tree between the two. That saves a lookup for each transaction.
+    /// While this is false, no request in `waiting` carries reads. That saves a lookup for each transaction.
     has_reads: bool,
 }
 
@@ -270,36 +268,14 @@ impl Clients {
         }
     }
 
-    /// `txn` is applied next: answers the reads that its client has sent before it.
-    pub(crate) fn answer_reads(
-        &mut self,
-        txn: &LoggedTxn,
-        tree: &DataTree,
-        rules: &Rules,
-        out: &mut dyn Sink,
-    ) {
+    /// Takes the reads that the request of `txn` carries, if it has any.
+    pub(crate) fn take_reads(&mut self, txn: &LoggedTxn) -> Option<(ConnId, Vec<Weak<CarriedRead>>)> {
         if !self.has_reads {
-            return;
+            return None;
         }
-        let Some(queue) = self.waiting.get_mut(&SessionId(txn.header.client_id)) else { return };
-        let Some(head) = queue.front_mut() else { return };
-        if head.request.xid != txn.header.cxid {
-            return;
-        }
-
-        for EarlierRead { xid, op, body } in std::mem::take(&mut head.request.reads) {
-            let result = PlainRead::parse(op, &body).ok_or(ErrorCode::MarshallingError).and_then(|read| {
-                let node = PlainRead::check(tree.node(read.path), tree, &head.request.auth, rules)?;
-                Ok(read.response(node))
-            });
-            let (err, response) = match result {
-                Ok(response) => (0, response),
-                Err(code) => (code as i32, Response::Empty),
-            };
-
-            let reply = ClientMessage::Reply { xid, zxid: tree.last_processed(), err, response };
-            Self::tell(head.conn, reply, out);
-        }
+        let head = self.waiting.get_mut(&SessionId(txn.header.client_id))?.front_mut()?;
+        let has_reads = head.request.xid == txn.header.cxid && !head.request.reads.is_empty();
+        has_reads.then(|| (head.conn, std::mem::take(&mut head.request.reads)))
     }
 
     /// A transaction was applied: answers the connection that waits for it.

@@ -6,6 +6,7 @@
 
 use std::sync::Arc;
 
+use parking_lot::MutexGuard;
 use zk_jute::txn::{LoggedTxn, Txn, TxnHeader};
 use zk_jute::{OpCode, ServerId, SessionId};
 
@@ -15,7 +16,7 @@ use crate::effect::{ClientMessage, Effect, Observation};
 use crate::job::{AppliedCopy, Job, JobId, JobTask};
 use crate::mutants::{mutant, mutate};
 use crate::recovery::divergence::SuspectedDivergence;
-use crate::tree::{AppliedTxn, DataTree, DigestMismatch};
+use crate::tree::{AppliedTxn, CarriedRead, DataTree, DigestMismatch};
 use crate::watch::WatchManager;
 use crate::zab::clients::Clients;
 
@@ -104,7 +105,14 @@ impl Ctx<'_> {
             let mut tree = shared.tree.write();
             let mut watches = shared.watches.lock();
             for txn in ready {
+                // The reads that the client has sent before this write must not see it.
+                if !mutant!("reads_see_later_write") {
+                    self.start_reads(txn, &tree, &mut watches);
+                }
                 let applied = self.change_tree(txn, &mut tree, &mut watches);
+                if mutant!("reads_see_later_write") {
+                    self.start_reads(txn, &tree, &mut watches);
+                }
                 self.check_digest(txn, &tree, &applied);
                 if applied.events.has_burst() {
                     // The memory of the deleted nodes goes to the events of a large transaction, so the
@@ -120,6 +128,18 @@ impl Ctx<'_> {
         self.snapshot_if_due();
     }
 
+    /// Starts the reads that the request of `txn` carries. The lock of the tree keeps all changes away while they set their watches.
+    fn start_reads(&mut self, txn: &LoggedTxn, tree: &DataTree, watches: &mut MutexGuard<'_, WatchManager>) {
+        let Some((conn, reads)) = self.member.clients.take_reads(txn) else { return };
+        let (shared, rules) = (&self.member.shared, &self.member.config.rules);
+        MutexGuard::unlocked(watches, || {
+            reads.iter().for_each(|read| CarriedRead::start(read, tree, shared, rules))
+        });
+
+        let message = ClientMessage::ReadsStarted { zxid: tree.last_processed(), count: reads.len() };
+        self.out.emit(Effect::Client { conn, message });
+    }
+
     fn change_tree(
         &mut self,
         txn: &Arc<LoggedTxn>,
@@ -130,11 +150,6 @@ impl Ctx<'_> {
             self.audit_ephemerals(tree, txn);
         }
 
-        // The reads that the client has sent before this write must not see it.
-        if !mutant!("reads_see_later_write") {
-            self.member.clients.answer_reads(txn, tree, &self.member.config.rules, self.out);
-        }
-
         // A session that moves here from another member may ask for the events that it has missed, but for none from before its
         // beginning. So the member records that, unless the session exists already.
         let session = SessionId(txn.header.client_id);
@@ -142,7 +157,7 @@ impl Ctx<'_> {
             watches.recent.session_began(txn.zxid(), session);
         }
 
-        let applied = if let Some(copy) = self.member.long_txn.take(txn.zxid()) {
+        if let Some(copy) = self.member.long_txn.take(txn.zxid()) {
             // A job has applied the transaction to a copy, which replaces the tree. Another job frees the old tree.
             let AppliedCopy { tree: new, applied, changes } = *copy;
             self.out.emit(Effect::Work(Job::freeing(std::mem::replace(tree, new))));
@@ -151,12 +166,7 @@ impl Ctx<'_> {
         } else {
             let txn = expiry_or_mutant(txn, self.member.config.my_id);
             tree.apply_with(&txn, watches, &mut || self.out.working())
-        };
-
-        if mutant!("reads_see_later_write") {
-            self.member.clients.answer_reads(txn, tree, &self.member.config.rules, self.out);
         }
-        applied
     }
 
     /// Acts on the comparison of the tree with the digest that the leader has logged with `txn`.
