@@ -15,6 +15,7 @@ use zk_member_api::latency::Latency;
 
 use super::disk_view::{DiskSample, DiskView};
 use super::last_ready::LastReady;
+use super::report_memory::{ReportMemory, ReportReservation};
 use crate::admin_actions::ActionHandler;
 use crate::clock::Clock;
 use crate::config::Config;
@@ -62,6 +63,7 @@ pub struct Admin {
     pub last_ready: Mutex<LastReady>,
     pub(crate) record: Arc<Record>,
     pub(crate) viewers: Viewers,
+    pub(crate) report_memory: ReportMemory,
     pub(crate) recent_latency: Mutex<Latency>,
     /// Held by the request that changes the shares of tenants.
     pub(crate) shares_turn: tokio::sync::Mutex<()>,
@@ -95,6 +97,11 @@ impl Admin {
     pub(super) fn has_secret_session_passwords(&self) -> bool {
         self.config.live.get().session_passwords.refuse_upstream()
             || self.shared.session_secret.read().keyring().is_in_use()
+    }
+
+    /// See [`ReportMemory::reserve`].
+    pub(super) fn reserve_for_report(&self, word: &str) -> Result<ReportReservation, String> {
+        self.report_memory.reserve(word, &self.shared, self.connections.count())
     }
 
     /// The figures of the last periods, with the present number of clients.

@@ -16,6 +16,7 @@ use axum::http::header::{ALLOW, CONTENT_TYPE};
 use axum::http::{HeaderMap, HeaderName, Method, StatusCode};
 use axum::response::{Html, IntoResponse, Response};
 use axum::routing::get;
+use bytes::Bytes;
 use serde_json::json;
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
@@ -26,13 +27,14 @@ use super::admin_actions::Caller;
 use super::authority::authority;
 use super::context::Admin;
 use super::json::{Arguments, pretty};
+use super::report_memory::Report;
 use super::transfer::{self, Transfer, TransferRequest};
 use super::viewer::Viewer;
 use super::{admin_actions, commands, exposition, health, insight, operator, shed};
 use crate::net::listen::Listener;
 use crate::net::stream::{Acceptor, Stream, refused};
 
-/// Commands that run at a time: the answer of each may hold all watched paths of all sessions.
+/// Commands that run at a time, each on a thread.
 static IN_FLIGHT: Semaphore = Semaphore::const_new(8);
 
 /// How long a connection may stay open. After that it closes behind its present answer. This limit and the idle limit
@@ -128,6 +130,13 @@ async fn command(
     }
     let proven = authority(&admin, &caller, &headers).await.ok();
     let _permit = IN_FLIGHT.acquire().await;
+    let reservation = match commands::reserve(&admin, &name) {
+        Ok(reservation) => reservation,
+        Err(refusal) => {
+            return (StatusCode::SERVICE_UNAVAILABLE, [(CONTENT_TYPE, "application/json")], pretty(&refusal))
+                .into_response();
+        }
+    };
     let status_sample = commands::prepare(&admin, &name).await;
     // Not on the admin thread: a long report must not delay other requests.
     let answer = spawn_blocking(move || {
@@ -140,7 +149,8 @@ async fn command(
         let value = json!({ "command": null, "error": failure.to_string() });
         (StatusCode::INTERNAL_SERVER_ERROR, pretty(&value))
     });
-    (status, [(CONTENT_TYPE, "application/json")], text).into_response()
+    let body = Bytes::from_owner(Report { text, _reservation: reservation });
+    (status, [(CONTENT_TYPE, "application/json")], body).into_response()
 }
 
 /// Does not count towards the commands that run at a time, so metrics are always available.

@@ -28,6 +28,7 @@ mod operator;
 mod problems;
 mod process;
 mod quota;
+pub(crate) mod report_memory;
 mod session_names;
 mod shed;
 mod snapshot_headroom;

@@ -4,13 +4,14 @@ use std::fmt::Write;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 use zk_core::client::is_four_letter_word;
 use zk_core::peer_status::{PeerStatus, Role};
 use zk_core::watch::{by_path, by_session};
 
 use super::environment::environment;
+use super::report_memory::Report;
 use super::viewer::Viewer;
 use super::{
     Admin, FULL_VERSION, NOT_SERVING, disk_view, expiry, java_double, keeper_words, monitor, trace_mask,
@@ -60,22 +61,21 @@ fn foreign(bytes: [u8; 4]) -> Option<&'static str> {
     })
 }
 
-/// Long answers in the making or on their way: each may hold as much as all watched paths of all sessions.
-static LONG_ANSWERS: Semaphore = Semaphore::const_new(8);
-
 /// Threads that make answers at a time. Each keeps a heap of some megabytes, and thousands may ask at once.
 static REPORTS: Semaphore = Semaphore::const_new(8);
 
-/// Waits for a permit if the answer to `word` may be long; the permit is for as long as the answer is there.
-pub async fn turn(word: &str) -> Option<SemaphorePermit<'static>> {
-    match word {
-        "cons" | "dump" | "wchc" | "wchp" => LONG_ANSWERS.acquire().await.ok(),
-        _ => None,
+/// The answer to `word`. `mask` is what followed `stmk`.
+pub(crate) async fn answer(admin: &Arc<Admin>, word: &'static str, mask: i64, caller: IpAddr) -> Report {
+    let is_allowed = admin.config.live.get().words.allows(word);
+    match is_allowed.then(|| admin.reserve_for_report(word)).transpose() {
+        Ok(reservation) => Report { text: text(admin, word, mask, caller).await, _reservation: reservation },
+        Err(refusal) => {
+            Report { text: format!("{word} is not executed because {refusal}.\n"), _reservation: None }
+        }
     }
 }
 
-/// The answer to `word`. `mask` is what followed `stmk`.
-pub async fn answer(admin: &Arc<Admin>, word: &'static str, mask: i64, caller: IpAddr) -> String {
+async fn text(admin: &Arc<Admin>, word: &'static str, mask: i64, caller: IpAddr) -> String {
     if !admin.config.live.get().words.allows(word) {
         return format!("{word} is not executed because it is not in the whitelist.\n");
     }

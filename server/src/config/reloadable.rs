@@ -37,7 +37,7 @@ impl Live {
 pub struct Reloadable {
     /// `maxClientCnxns`: connections from one address; 0: no limit.
     pub max_per_ip: usize,
-    /// `maxCnxns`: connections in all; 0: no limit.
+    /// `maxCnxns`: connections in all; 0: by the memory limit.
     pub max_total: usize,
     /// Milliseconds.
     pub min_session_timeout: i32,

@@ -142,7 +142,7 @@ mod tests {
         let mut parent = String::new();
         sink.head(SnapshotHead {
             sessions: Vec::new(),
-            acls: vec![(7, vec![Acl { perms: 1, ..Acl::open() }])],
+            acls: vec![(7, vec![Acl { perms: 1, ..Acl::open() }].into())],
         });
         for number in 0..=nodes {
             let is = |what| dice(number, what) % rare == 0;

@@ -7,12 +7,13 @@ use std::pin::pin;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll, Waker, ready};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bytes::BytesMut;
 use parking_lot::Mutex;
 use tokio::io::AsyncReadExt as _;
 use tokio::sync::{Notify, Semaphore, SemaphorePermit};
+use tokio::time::sleep;
 use zk_core::input::LinkEvent;
 use zk_core::intake::InputPriority;
 use zk_core::tree::DataTree;
@@ -87,8 +88,8 @@ struct Queue {
     items: VecDeque<Item>,
     /// Of `items`, and of those that the wire has taken and not sent.
     bytes: usize,
-    /// True between DIFF, TRUNC or SNAP and NEWLEADER. The history that is queued then is in memory anyway and shared
-    /// with it. It does not count towards the limit, or a learner that lacks much could never synchronize.
+    /// True between DIFF, TRUNC or SNAP and NEWLEADER. The history that is queued then does not count in `bytes`, or a
+    /// learner that lacks much could never synchronize. Its sender bounds it, by [`Link::wait_until_taken`].
     synchronizing: bool,
     /// Something was queued since the last flush.
     dirty: bool,
@@ -296,6 +297,15 @@ impl Link {
         self.queue.lock().closing = true;
         self.wake_writer();
         self.closed.notify_one();
+    }
+
+    /// Returns when the wire has taken all that is queued, or the link is closed.
+    pub async fn wait_until_taken(&self) {
+        const POLL: Duration = Duration::from_millis(2);
+        let is_busy = |queue: &Queue| !queue.items.is_empty() && !queue.closing;
+        while is_busy(&self.queue.lock()) {
+            sleep(POLL).await;
+        }
     }
 
     /// Returns when [`Self::close`] was called.

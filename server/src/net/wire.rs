@@ -98,17 +98,27 @@ impl Wire {
 /// Sends the snapshot and its signature in chunks. Stops without an error when the receiver is gone.
 fn encode_snapshot(tree_snapshot: &DataTree, sender: &Sender<Vec<u8>>) {
     let mut chunk = Vec::with_capacity(WRITE_CHUNK + 4096);
-    snapshot::encode_head(&tree_snapshot.head(), &mut chunk);
-    let complete = tree_snapshot.visit_nodes(&mut |node| {
-        snapshot::encode_node(node, &mut chunk);
+    let send_if_full = |chunk: &mut Vec<u8>| {
         if chunk.len() < WRITE_CHUNK {
             return ControlFlow::Continue(());
         }
-        match sender.blocking_send(std::mem::replace(&mut chunk, Vec::with_capacity(WRITE_CHUNK + 4096))) {
+        match sender.blocking_send(std::mem::replace(chunk, Vec::with_capacity(WRITE_CHUNK + 4096))) {
             Ok(()) => ControlFlow::Continue(()),
             Err(_) => ControlFlow::Break(()),
         }
+    };
+
+    let head = tree_snapshot.head();
+    snapshot::begin_head(&head, &mut chunk);
+    let acls = head.acls.into_iter().try_for_each(|entry| {
+        snapshot::encode_acl(&entry, &mut chunk);
+        send_if_full(&mut chunk)
     });
+    let complete = acls.is_continue()
+        && tree_snapshot.visit_nodes(&mut |node| {
+            snapshot::encode_node(node, &mut chunk);
+            send_if_full(&mut chunk)
+        });
     if complete {
         snapshot::encode_end(&mut chunk);
         Writer::new(&mut chunk).string(SNAP_SIGNATURE);

@@ -176,7 +176,7 @@ impl SnapshotSink for Printer<'_> {
                 false => format!("acl {number} {}", acl_text(&list)),
             };
             self.line(&line);
-            self.acls.insert(number, list);
+            self.acls.insert(number, list.to_vec());
         }
     }
 

@@ -16,7 +16,7 @@ use zk_store::{FileDisk, StoreError, load_snapshot};
 pub(super) struct SizedNode {
     pub(super) data: Option<Bytes>,
     /// `None` if the ACL is missing in the snapshot.
-    pub(super) acl: Option<Arc<Vec<Acl>>>,
+    pub(super) acl: Option<Arc<[Acl]>>,
     pub(super) stat: StatPersisted,
     /// Bytes of the data of this node and all nodes below it.
     pub(super) bytes: u64,
@@ -31,7 +31,7 @@ pub(super) struct SizedNode {
 pub(super) struct SizedTree {
     pub(super) nodes: BTreeMap<Arc<str>, SizedNode>,
     pub(super) tail: SnapshotTail,
-    acls: BTreeMap<i64, Arc<Vec<Acl>>>,
+    acls: BTreeMap<i64, Arc<[Acl]>>,
 }
 
 impl SizedTree {
@@ -86,8 +86,8 @@ pub(super) fn depth(path: &str) -> usize {
 
 impl SnapshotSink for SizedTree {
     fn head(&mut self, head: SnapshotHead) {
-        self.acls = head.acls.into_iter().map(|(number, list)| (number, Arc::new(list))).collect();
-        self.acls.insert(OPEN_ACL, Arc::new(vec![Acl::open()]));
+        self.acls = head.acls.into_iter().collect();
+        self.acls.insert(OPEN_ACL, Arc::new([Acl::open()]));
     }
 
     fn node(&mut self, node: SnapshotNode<'_>) -> Result<(), String> {

@@ -213,9 +213,7 @@ impl QuorumPort {
             });
 
             // The previous part must have left the memory.
-            while queue.queued_bytes() > READ_CHUNK
-                && timeout(Duration::from_millis(2), queue.wait_closed()).await.is_err()
-            {}
+            queue.wait_until_taken().await;
             this.driver.send(Message::Link { id: link, event: LinkEvent::History(history), cost: 0 });
         });
     }

@@ -76,9 +76,8 @@ impl ClientPort {
             mask = input.get_i64();
         }
 
-        let _permit = words::turn(word).await;
         let answer = words::answer(&self.admin, word, mask, remote.ip()).await;
-        stream.write_all(answer.as_bytes()).await?;
+        stream.write_all(answer.as_ref()).await?;
         stream.shutdown().await
     }
 

@@ -53,6 +53,7 @@ use self::threads::ClientThreads;
 use crate::admin::context::{Admin, Transfers};
 use crate::admin::disk_view::DiskView;
 use crate::admin::http as admin_http;
+use crate::admin::report_memory::ReportMemory;
 use crate::admin::thread::AdminThread;
 use crate::admin::{applications, insight, latency};
 use crate::admin_actions::{ActionHandler, ElectionDialer, socket};
@@ -421,6 +422,7 @@ impl Server {
             last_ready: Mutex::default(),
             record,
             viewers: Viewers::default(),
+            report_memory: ReportMemory::default(),
             recent_latency: Mutex::default(),
             shares_turn: tokio::sync::Mutex::default(),
             job_slot: Arc::default(),
@@ -516,7 +518,7 @@ fn member_thread(config: &Config) -> io::Result<runtime::Handle> {
 
 fn connections(config: &Config) -> Arc<Connections> {
     let live = config.live.get();
-    Connections::new(live.max_per_ip, descriptors::client_limit(live.max_total))
+    Connections::new(live.max_per_ip, descriptors::client_limit(live.max_total, config.peer.memory.limit))
 }
 
 fn client_limits(config: &Config, now: Instant) -> ClientLimits {

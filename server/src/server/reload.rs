@@ -60,7 +60,10 @@ fn apply(port: &ClientPort, new: Reloadable) {
     let config = &port.admin.config;
     let old = config.live.get();
     if (new.max_per_ip, new.max_total) != (old.max_per_ip, old.max_total) {
-        port.connections.set_limits(new.max_per_ip, descriptors::client_limit(new.max_total));
+        port.connections.set_limits(
+            new.max_per_ip,
+            descriptors::client_limit(new.max_total, port.admin.shared.memory.read().limit),
+        );
     }
     if new.connection_throttle != old.connection_throttle {
         *port.admin.limits.connections.write() = throttle(config, &new, port.clock.now().mono);

@@ -271,7 +271,7 @@ fn a_node_whose_acl_the_snapshot_lacks_is_an_error_until_the_log_brings_it_back(
     let mut history = History::usual();
     history.add(SESSION, OpCode::Create, create_txn("/guarded", digest_acl("u"), false));
     let mut forged = Forged::of(&history.tree);
-    forged.head.acls.retain(|(_, list)| *list != digest_acl("u"));
+    forged.head.acls.retain(|(_, list)| list[..] != digest_acl("u")[..]);
     assert!(forged.head.acls.len() < SnapshotSource::head(&history.tree).acls.len());
     history.snapshot_of(&forged);
     let (text, json) = check(history.dir());

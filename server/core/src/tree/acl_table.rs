@@ -140,9 +140,9 @@ impl AclTable {
     }
 
     /// Every list, by number.
-    pub(super) fn to_snapshot(&self) -> Vec<(i64, Vec<Acl>)> {
+    pub(super) fn to_snapshot(&self) -> Vec<(i64, Arc<[Acl]>)> {
         let mut acls: Vec<_> =
-            self.by_id.iter().map(|(id, entry)| (id.to_snapshot(), entry.acl.to_vec())).collect();
+            self.by_id.iter().map(|(id, entry)| (id.to_snapshot(), entry.acl.clone())).collect();
         acls.sort_unstable_by_key(|(id, _)| *id);
         acls
     }

@@ -42,6 +42,12 @@ impl WatchManager {
         }
     }
 
+    /// An estimate of the memory that a list of the data watches takes at its peak. It has each path three times.
+    pub fn report_bytes(&self) -> usize {
+        const ENTRY_BYTES: usize = 300;
+        self.data.len() * (ENTRY_BYTES + 3 * self.data.mean_path_len())
+    }
+
     fn watchers(&self) -> Vec<(ConnId, SessionId)> {
         let session_of = |conn: &ConnId| self.readers.get(conn).map_or(SessionId(0), |reader| reader.session);
         self.data.by_conn().keys().map(|conn| (*conn, session_of(conn))).collect()

@@ -84,6 +84,11 @@ impl WatchTable {
         self.path_bytes + self.total * PAIR_BYTES
     }
 
+    pub(super) fn mean_path_len(&self) -> usize {
+        let of_paths = self.footprint().saturating_sub(self.len() * PAIR_BYTES);
+        (of_paths / self.by_path().len().max(1)).saturating_sub(PATH_BYTES)
+    }
+
     pub(super) fn add(&mut self, path: &Arc<str>, conn: ConnId, mode: WatchMode) {
         let entry = self.by_path.shard(path).entry(path.clone());
         // The first watch of a path brings the allocation that all the others share.

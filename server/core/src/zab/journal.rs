@@ -15,14 +15,15 @@
 //! and logged here (invariant 6). From `replace_history` until `installed` or `reset`, `applied` and
 //! `committed` still describe the old tree, and may exceed `durable`.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use zk_jute::Zxid;
 use zk_jute::damage::LogGap;
 use zk_jute::epochs::EpochTable;
-use zk_jute::txn::{LoggedTxn, Txn};
+use zk_jute::txn::LoggedTxn;
 
+use super::evicted::Evicted;
 use crate::input::LoadedData;
 use crate::mutants::{mutant, mutate};
 use crate::time::Instant;
@@ -84,8 +85,8 @@ pub(crate) struct Journal {
     /// Transactions after `applied`, up to `appended`.
     entries: VecDeque<Arc<LoggedTxn>>,
     entries_size: TxnSizes,
-    /// The entries that have only their header. See [`Self::evict`].
-    evicted: BTreeSet<Zxid>,
+    /// Those among them that `entries` lacks. See [`Self::evict`].
+    evicted: Evicted,
     /// Appends that the disk has not reported yet.
     unlogged: VecDeque<UnloggedAppend>,
     unlogged_size: TxnSizes,
@@ -111,7 +112,7 @@ impl Journal {
             appended: Zxid::ZERO,
             entries: VecDeque::new(),
             entries_size: TxnSizes::default(),
-            evicted: BTreeSet::new(),
+            evicted: Evicted::default(),
             unlogged: VecDeque::new(),
             unlogged_size: TxnSizes::default(),
             window: VecDeque::new(),
@@ -338,11 +339,22 @@ impl Journal {
         self.dirty = true;
     }
 
-    /// The first transaction that is logged or being logged and not yet committed.
+    /// The zxid of the first transaction that is logged or being logged and not yet committed.
+    pub(crate) fn next_uncommitted_zxid(&self) -> Option<Zxid> {
+        let in_memory = self.next_uncommitted_in_memory().map(|txn| txn.zxid());
+        in_memory.into_iter().chain(self.evicted.between(self.committed, self.appended).next()).min()
+    }
+
+    /// That transaction, unless it is evicted.
     pub(crate) fn next_uncommitted(&self) -> Option<&Arc<LoggedTxn>> {
+        let in_memory = self.next_uncommitted_in_memory()?;
+        self.evicted.between(self.committed, in_memory.zxid()).next().is_none().then_some(in_memory)
+    }
+
+    fn next_uncommitted_in_memory(&self) -> Option<&Arc<LoggedTxn>> {
         let first = self.entries.front()?.header.zxid;
         // Within one epoch, zxids have no gaps, so the index needs no search.
-        let at = if first.epoch() == self.appended.epoch() {
+        let at = if first.epoch() == self.appended.epoch() && self.evicted.is_empty() {
             usize::try_from(self.committed.0.saturating_sub(first.0) + 1).unwrap_or(0)
         } else {
             self.entries.partition_point(|txn| txn.header.zxid <= self.committed)
@@ -356,36 +368,25 @@ impl Journal {
         self.entries.get(at).filter(|txn| txn.header.zxid == zxid)
     }
 
-    /// Keeps only the header of the durable transaction `zxid` in memory. It is not applicable until [`Self::restore`].
+    /// Drops the durable transaction `zxid` from memory. It is not applicable until [`Self::restore`]. Calls come in the order of the log.
     ///
     /// A learner does that if its leader sends more than fits into memory before the commit, as a Java leader or a long DIFF may.
     pub(crate) fn evict(&mut self, zxid: Zxid) {
         assert!(zxid <= self.durable, "{zxid} must be in the log to leave memory");
-        let Some(header) = self.get(zxid).map(|txn| txn.header) else { return };
-        // The error is only an empty body, and is never applied.
-        self.replace(LoggedTxn {
-            header,
-            txn: Txn::Error { err: 0 },
-            digest: None,
-            bytes: Default::default(),
-        });
-        self.evicted.insert(zxid);
+        let Ok(at) = self.entries.binary_search_by_key(&zxid, |txn| txn.zxid()) else { return };
+        let Some(txn) = self.entries.remove(at) else { return };
+        self.entries_size.remove(TxnSizes::of(&txn));
+        self.evicted.push(zxid);
     }
 
-    /// Takes `txn` back from the log, if it was evicted.
-    pub(crate) fn restore(&mut self, txn: LoggedTxn) {
-        if self.get(txn.zxid()).is_some_and(|kept| kept.header == txn.header)
-            && self.evicted.remove(&txn.zxid())
-        {
-            self.replace(txn);
+    /// Takes the oldest evicted transactions back from `logged`, which is a part of the log.
+    pub(crate) fn restore(&mut self, logged: Vec<LoggedTxn>) {
+        for txn in logged.into_iter().filter(|txn| self.evicted.take_first(txn.zxid())) {
+            self.entries_size.add(TxnSizes::of(&txn));
+            self.entries.push_back(Arc::new(txn));
         }
-    }
-
-    fn replace(&mut self, txn: LoggedTxn) {
-        let at = self.entries.partition_point(|entry| entry.zxid() < txn.zxid());
-        self.entries_size.add(TxnSizes::of(&txn));
-        self.entries_size.remove(TxnSizes::of(&self.entries[at]));
-        self.entries[at] = Arc::new(txn);
+        // This merges two sorted runs, in linear time.
+        self.entries.make_contiguous().sort_by_key(|txn| txn.zxid());
     }
 
     pub(crate) fn has_evicted(&self) -> bool {
@@ -395,14 +396,13 @@ impl Journal {
     /// Returns what must be read back from the log if the next transaction to apply was evicted: all up to the last committed
     /// and evicted one of its epoch.
     pub(crate) fn lacks(&self) -> Option<LogGap> {
-        let first = self.next_due()?.zxid();
-        if !self.evicted.contains(&first) {
-            return None;
-        }
+        let first = self.evicted.first().filter(|first| self.next_due() == Some(*first))?;
+        let after = Zxid(first.0 - 1);
 
         // Zxids are consecutive only within an epoch, so only there does a range say exactly which transactions are wanted.
-        let until = *self.evicted.range(..=self.committed).rfind(|zxid| zxid.epoch() == first.epoch())?;
-        Some(LogGap { after: Zxid(first.0 - 1), until })
+        let end_of_epoch = Zxid::new(first.epoch(), u32::MAX);
+        let until = self.evicted.between(after, self.committed.min(end_of_epoch)).next_back()?;
+        Some(LogGap { after, until })
     }
 
     /// True if a transaction is both committed and durable here, and not applied.
@@ -417,14 +417,15 @@ impl Journal {
 
     /// Returns the next transaction to apply, unless it is evicted.
     pub(crate) fn next_applicable(&self) -> Option<&Arc<LoggedTxn>> {
-        self.next_due().filter(|txn| !self.evicted.contains(&txn.zxid()))
+        self.entries.front().filter(|txn| self.next_due() == Some(txn.zxid()))
     }
 
-    /// Returns the oldest entry, if it is both committed and durable here (invariant 6).
-    fn next_due(&self) -> Option<&Arc<LoggedTxn>> {
+    /// Returns the oldest unapplied transaction, if it is both committed and durable here (invariant 6).
+    fn next_due(&self) -> Option<Zxid> {
         let limit = self.committed.min(self.durable);
         mutate!(mutant!("commit_unlogged") => limit = self.committed);
-        self.entries.front().filter(|txn| txn.header.zxid <= limit)
+        let in_memory = self.entries.front().map(|txn| txn.zxid());
+        in_memory.into_iter().chain(self.evicted.first()).min().filter(|oldest| *oldest <= limit)
     }
 
     /// Moves the next applicable transaction into the window, and returns it. The caller must apply it.
@@ -474,8 +475,8 @@ impl Journal {
         self.window_base
     }
 
-    /// Transactions after `after` up to and including `until`, oldest first. Those up to `history_base` are missing, and an
-    /// evicted one has only its header.
+    /// Transactions after `after` up to and including `until`, oldest first. Those up to `history_base` are missing, and so
+    /// are the evicted ones.
     pub(crate) fn history(&self, after: Zxid, until: Zxid) -> impl Iterator<Item = &Arc<LoggedTxn>> {
         let window_at = self.window.partition_point(|txn| txn.header.zxid <= after);
         let entries_at = self.entries.partition_point(|txn| txn.header.zxid <= after);
@@ -483,6 +484,14 @@ impl Journal {
             .range(window_at..)
             .chain(self.entries.range(entries_at..))
             .take_while(move |txn| txn.header.zxid <= until)
+    }
+
+    /// The zxids of [`Self::history`], with those of the evicted transactions.
+    pub(crate) fn zxids(&self, after: Zxid, until: Zxid) -> Vec<Zxid> {
+        let in_memory = self.history(after, until).map(|txn| txn.zxid());
+        let mut zxids: Vec<Zxid> = in_memory.chain(self.evicted.between(after, until)).collect();
+        zxids.sort();
+        zxids
     }
 
     /// The last zxid of the history in memory that is not after `zxid`: one of a transaction, or else `history_base`, even if
@@ -496,9 +505,9 @@ impl Journal {
         if at > 0 { self.window[at - 1].header.zxid } else { self.window_base }
     }
 
-    /// Number of transactions appended and not yet applied.
-    pub(crate) fn backlog(&self) -> usize {
-        self.entries.len()
+    /// True if a transaction is appended and not yet applied.
+    pub(crate) fn has_unapplied(&self) -> bool {
+        !self.entries.is_empty() || self.has_evicted()
     }
 
     /// Bytes of the transactions that are appended and not applied.

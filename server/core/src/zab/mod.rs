@@ -11,6 +11,7 @@
 
 mod additions;
 pub(crate) mod clients;
+mod evicted;
 mod handler_links;
 mod heartbeat;
 mod heartbeat_link;

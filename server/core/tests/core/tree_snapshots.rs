@@ -244,7 +244,7 @@ fn a_node_with_an_acl_that_the_snapshot_lacks_is_closed_and_counted_until_it_is_
     assert!(!may(copy.acl(node)));
     // A new list never takes the number that the snapshot named.
     let path = affected[0].path.clone();
-    let again = Txn::SetAcl { path: path.as_ref().into(), acl: dangling.1.clone(), version: 1 };
+    let again = Txn::SetAcl { path: path.as_ref().into(), acl: dangling.1.to_vec(), version: 1 };
     assert_eq!(apply(&mut copy, &logged(402, OpCode::SetAcl, again)), 0);
     assert_eq!(**copy.acl(copy.node(&path).unwrap()), *dangling.1);
     assert!(!may(copy.acl(copy.node(&affected[1].path).unwrap())));

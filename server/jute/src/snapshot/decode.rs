@@ -144,8 +144,8 @@ impl SnapshotDecoder {
                     return Ok(Some(SnapshotChunk::Head(std::mem::take(&mut self.head))));
                 }
                 DecodeStage::Acls { left } => {
-                    let Some(entry) = self.take_acl()? else { return Ok(None) };
-                    self.head.acls.push(entry);
+                    let Some((key, list)) = self.take_acl()? else { return Ok(None) };
+                    self.head.acls.push((key, list.into()));
                     self.stage = DecodeStage::Acls { left: left - 1 };
                 }
                 DecodeStage::Nodes | DecodeStage::Done => return Ok(None),

@@ -1,6 +1,8 @@
 //! Writing a database part by part (upstream `SerializeUtils.serializeSnapshot`), so that a snapshot never has to be
 //! in memory as a whole.
 
+use std::sync::Arc;
+
 use super::{SnapshotHead, SnapshotNode, SnapshotTail};
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::ids::Zxid;
@@ -14,6 +16,12 @@ const FIRST_NUMERIC_DIGEST_VERSION: i32 = 2;
 
 /// Appends sessions and ACL map.
 pub fn encode_head(head: &SnapshotHead, out: &mut Vec<u8>) {
+    begin_head(head, out);
+    head.acls.iter().for_each(|entry| encode_acl(entry, out));
+}
+
+/// Appends what precedes the entries of the ACL map. Those may be as large as all nodes, so a writer passes them on in chunks.
+pub fn begin_head(head: &SnapshotHead, out: &mut Vec<u8>) {
     let mut w = Writer::new(out);
     w.vector_len(Some(head.sessions.len()));
     for (session, timeout_ms) in &head.sessions {
@@ -21,10 +29,13 @@ pub fn encode_head(head: &SnapshotHead, out: &mut Vec<u8>) {
         w.i32(*timeout_ms);
     }
     w.vector_len(Some(head.acls.len()));
-    for (key, list) in &head.acls {
-        w.i64(*key);
-        Acl::encode_list(Some(list), &mut w);
-    }
+}
+
+/// Appends one entry of the ACL map.
+pub fn encode_acl((key, list): &(i64, Arc<[Acl]>), out: &mut Vec<u8>) {
+    let mut w = Writer::new(out);
+    w.i64(*key);
+    Acl::encode_list(Some(list), &mut w);
 }
 
 /// Appends one node. Parents must come before their children.

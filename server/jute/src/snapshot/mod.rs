@@ -5,9 +5,10 @@ mod decode;
 mod encode;
 
 pub use decode::{MAX_RECORD_LEN, SnapshotChunk, SnapshotDecoder};
-pub use encode::{encode_end, encode_head, encode_node};
+pub use encode::{begin_head, encode_acl, encode_end, encode_head, encode_node};
 
 use std::borrow::Cow;
+use std::sync::Arc;
 
 use crate::ids::{SessionId, Zxid};
 use crate::records::{Acl, StatPersisted};
@@ -38,7 +39,7 @@ impl SnapshotNode<'_> {
 pub struct SnapshotHead {
     /// Session and its timeout in milliseconds.
     pub sessions: Vec<(SessionId, i32)>,
-    pub acls: Vec<(i64, Vec<Acl>)>,
+    pub acls: Vec<(i64, Arc<[Acl]>)>,
 }
 
 /// What may stand after the nodes' seal; both are optional because older versions wrote neither.

@@ -184,7 +184,8 @@ fn an_upstream_snapshot_has_the_sessions_acls_and_nodes_that_were_put_in() {
     let (whole, _) = chunks(&golden("snapshot"), usize::MAX);
     let Some(SnapshotChunk::Head(head)) = whole.first() else { panic!("no head") };
     assert_eq!(head.sessions, vec![(SessionId(0x42), 30000)]);
-    let key = head.acls.iter().find(|(_, list)| *list == acls()).map(|(key, _)| *key).expect("the ACL");
+    let key =
+        head.acls.iter().find(|(_, list)| list[..] == acls()[..]).map(|(key, _)| *key).expect("the ACL");
     let nodes = whole.iter().filter_map(|chunk| match chunk {
         SnapshotChunk::Node(node) => Some(node),
         SnapshotChunk::Head(_) | SnapshotChunk::End => None,

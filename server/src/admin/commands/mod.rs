@@ -18,6 +18,7 @@ use super::context::{Admin, StatusSample};
 use super::environment::environment;
 use super::java_text::NOT_SERVING;
 use super::json::{Arguments, merge};
+use super::report_memory::ReportReservation;
 use super::transfer::Transfer;
 use super::viewer::Viewer;
 use super::{disk_view, expiry, member, monitor, shed, trace_mask};
@@ -119,6 +120,19 @@ pub(super) fn names() -> Vec<&'static str> {
 
 fn find(name: &str) -> Option<&'static Command> {
     COMMANDS.iter().find(|command| command.names.contains(&name))
+}
+
+/// Reserves the memory for the answer to the command.
+///
+/// # Errors
+/// The answer, if the memory is not free.
+pub(super) fn reserve(admin: &Admin, name: &str) -> Result<Option<ReportReservation>, Value> {
+    let Some(Command { names, .. }) = find(name) else { return Ok(None) };
+    let word = names[names.len() - 1];
+    admin
+        .reserve_for_report(word)
+        .map(Some)
+        .map_err(|refusal| json!({ "command": names[0], "error": refusal }))
 }
 
 /// Reads the data that [`run`] needs for the command. Takes a second at most.

@@ -9,7 +9,7 @@ use std::io;
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
-use zk_jute::snapshot::{SnapshotTail, encode_end, encode_head, encode_node};
+use zk_jute::snapshot::{SnapshotTail, begin_head, encode_acl, encode_end, encode_node};
 use zk_jute::tree_snapshot::SnapshotSource;
 use zk_jute::{Writer, Zxid};
 
@@ -159,7 +159,13 @@ fn write_to<F: DiskFile>(
     );
     tail.last_processed = tail.last_processed.filter(|_| format.last_processed);
     let mut out = SnapshotOutput::new(file, path, format.compression);
-    encode_head(&source.head(), &mut out.chunk);
+    let head = source.head();
+    begin_head(&head, &mut out.chunk);
+    for entry in head.acls {
+        encode_acl(&entry, &mut out.chunk);
+        out.flush_at(CHUNK)?;
+    }
+
     let mut failed = None;
     let complete = source.visit_nodes(&mut |node| {
         encode_node(node, &mut out.chunk);

@@ -140,7 +140,7 @@ impl Leader {
         // wait for them if a slow disk is the reason for the handover.
         let journal = &ctx.member.journal;
         let awaits_commits = journal.next_uncommitted().is_some();
-        let awaits_own_disk = journal.backlog() > 0 && !ctx.member.disk_lag.is_slow();
+        let awaits_own_disk = journal.has_unapplied() && !ctx.member.disk_lag.is_slow();
         if awaits_commits || awaits_own_disk {
             return Ok(());
         }

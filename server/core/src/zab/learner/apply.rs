@@ -129,9 +129,7 @@ impl Learner {
         RepairOffer { gap, txns, .. }: RepairOffer,
     ) -> RoleResult {
         self.is_reading_back = false;
-        for txn in txns {
-            ctx.member.journal.restore(txn);
-        }
+        ctx.member.journal.restore(txns);
 
         if ctx.member.journal.lacks().is_some() {
             let why = format!("cannot read the transaction after {} back from the log", gap.after);

@@ -489,9 +489,7 @@ impl Learner {
     /// Acknowledges each durable proposal that came during the synchronization. A Java leader needs an ACK for each.
     pub(super) fn acknowledge_durable(&mut self, ctx: &mut Ctx<'_>) {
         let durable = ctx.member.journal.durable();
-        let unacknowledged: Vec<Zxid> =
-            ctx.member.journal.history(self.acked_history, durable).map(|txn| txn.zxid()).collect();
-        for zxid in unacknowledged {
+        for zxid in ctx.member.journal.zxids(self.acked_history, durable) {
             self.acknowledge(ctx, zxid);
             self.acked_history = zxid;
         }
@@ -526,7 +524,7 @@ impl Learner {
 
     /// Records the commit of `zxid`, which must be the first uncommitted transaction here. The caller applies it.
     pub(super) fn learn_commit(&mut self, ctx: &mut Ctx<'_>, zxid: Zxid) -> RoleResult {
-        let next = ctx.member.journal.next_uncommitted().map(|txn| txn.header.zxid);
+        let next = ctx.member.journal.next_uncommitted_zxid();
         if next != Some(zxid) {
             return Err(self.stream_fault(ctx, format!("COMMIT {zxid} where {next:?} was due")));
         }

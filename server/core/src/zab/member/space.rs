@@ -41,7 +41,7 @@ impl MemberState {
     pub(crate) fn needs_transaction_for_space(&self) -> bool {
         // Each snapshot needs a zxid of its own, so the caller then makes a transaction that changes nothing. That is not needed
         // while one waits to be applied (`backlog`).
-        self.snapshots.lacks_transaction() && self.journal.backlog() == 0
+        self.snapshots.lacks_transaction() && !self.journal.has_unapplied()
     }
 
     /// True if this member may take more writes of its clients. Without this limit, clients could pile up more than the
