@@ -47,6 +47,17 @@ ROWS: dict[str, list[Point]] = {
     "full": [(op, 100, s, d) for op in ("get", "set", "mixed") for s, d in ((1, 1), (16, 1), (128, 1), (1, 32), (16, 32), (128, 32))]
     + [(op, size, s, d) for op, size in (("set", 1024), ("create", 100)) for s, d in ((1, 1), (16, 1), (16, 32))],
 }
+# The name of a row, the options of zk-load, and its sessions and requests in flight. All go to one follower.
+Requests = tuple[str, dict[str, str], int, int]
+PIPELINES: list[Requests] = [
+    ("set and get in turn", {"op": "turns", "kinds": "set,get"}, 1, 100),
+    ("set and get with a watch in turn", {"op": "turns", "kinds": "set,get-watch"}, 1, 100),
+    ("multi and list in turn", {"op": "turns", "kinds": "multi,short-list"}, 1, 100),
+    ("set and multiRead in turn", {"op": "turns", "kinds": "set,multi-read"}, 1, 100),
+    ("ClickHouse's inserts", {"op": "clickhouse"}, 3, 100),
+]
+SINGLE_KINDS = ("get", "get-watch", "exists", "get-acl", "short-list", "list", "multi-read", "sync", "set", "create,delete", "multi", "lock")
+SINGLE_REQUESTS: list[Requests] = [*((kinds, {"op": "turns", "kinds": kinds}, 1, 1) for kinds in SINGLE_KINDS), ("open and close a session", {"op": "sessions"}, 1, 1)]
 THROUGH_PROXY = [("get", 100, 1, 1), ("set", 100, 1, 1), ("get", 100, 16, 32), ("set", 100, 16, 32), ("set", 1_000_000, 90, 1)]
 FLOORS = (FLOOR, SHAPE)
 SERVERS = (*FLOORS, OURS, JAVA, NETTY, ETCD)
@@ -60,7 +71,7 @@ PARTS = {
     "ensemble": (*FLOORS, *ZOOKEEPERS, NETTY),
     "failover": ZOOKEEPERS,
     "standalone": (*SERVERS, BEFORE),
-    **dict.fromkeys(("tls", "restart", "clickhouse", "clickhouse3", "keepermap", "start"), ZOOKEEPERS),
+    **dict.fromkeys(("tls", "pipelines", "requests", "restart", "clickhouse", "clickhouse3", "keepermap", "start"), ZOOKEEPERS),
     "proxy": (OURS,),
 }
 CPU = ": server CPU s per 1,000 ops"
@@ -134,6 +145,8 @@ class Bench:
             self.throughput(servers, 3, "3 members with TLS")
         elif part.startswith("clickhouse"):
             self.clickhouse(servers, *((1, "ClickHouse-like") if part == "clickhouse" else (3, "3 members, ClickHouse-like")))
+        elif part in ("pipelines", "requests"):
+            self.requests(servers, PIPELINES if part == "pipelines" else SINGLE_REQUESTS)
         elif part == "standalone":
             self.throughput(servers, 1, "standalone")
         elif part == "failover":
@@ -320,11 +333,29 @@ class Bench:
         for server, members in running.items():
             LOAD.fill(members[0], nodes, multi=100)
             self.figures.add(f"{name}: RSS with {nodes:,} znodes, MiB", server, rss_mib(members))
-            self.warm_up(server, partial(load, server, 64, 1, {}))
+            self.warm_up(server, partial(load, server, 3, 100, {}))
         for server in self.turns(servers):
-            self.note(f"{name}, full speed", server, load(server, 64, 1, {}, self.secs, self.secs / 5))
+            self.note(f"{name}, full speed", server, load(server, 3, 100, {}, self.secs, self.secs / 5))
         for server in self.turns(servers) if rate else ():
             self.note(f"{name}, {rate:,} a second", server, load(server, 226, 16, {"rate": rate}, self.secs, self.secs / 5))
+
+    def requests(self, servers: list[str], rows: list[Requests]) -> None:
+        """Three members have a ClickHouse-like tree."""
+        nodes = self.arguments.znodes
+        running = {server: in_turn(self.started(server, 3)) for server in servers}
+        for members in running.values():
+            LOAD.fill(members[0], nodes, multi=100)
+
+        def load(server: str, row: Requests, secs: float, lead_in: float = 0) -> Report:
+            _, options, sessions, depth = row
+            pids = ",".join(str(member.pid) for member in running[server])
+            return LOAD.start("run", running[server][:1], **options, sessions=sessions, depth=depth, tree=nodes, secs=secs, warm=lead_in, pids=pids).finish()
+
+        for row in rows:
+            for server in servers:
+                self.warm_up(server, partial(load, server, row))
+            for server in self.turns(servers):
+                self.note(f"3 members: {row[0]}, {row[2]} x {row[3]}", server, load(server, row, self.secs, LEAD_IN_S))
 
     def keeper_map(self, server: str) -> None:
         """The real ClickHouse creates, fills, reads and drops a table."""

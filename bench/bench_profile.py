@@ -45,6 +45,8 @@ def run_loads(bench: Bench, targets: Sequence[Target], share: float) -> None:
 def run_clickhouse(members: list[Member]) -> None:
     LOAD.fill(members[0], ZNODES, multi=100)
     faultless(LOAD.run(members, 3, "clickhouse", 64, 1, warm=0, tree=ZNODES, watches=20_000, locks=5_000, auth="user:password"), "ClickHouse")
+    faultless(LOAD.run(members, 1, "clickhouse", 3, 100, warm=0, tree=ZNODES), "ClickHouse, pipelined")
+    faultless(LOAD.run(members, 1, "turns", 1, 100, warm=0, tree=ZNODES, kinds="set,get,set,get-watch,set,multi-read"), "reads between writes")
     faultless(LOAD.run(members, 1, "clickhouse", 200, 16, warm=0, tree=ZNODES, rate=3_000), "ClickHouse, paced")
     faultless(LOAD.run(members, 0.5, "get", 16, 32, warm=0, tree=ZNODES), "gets in a large tree")
 

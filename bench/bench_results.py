@@ -15,7 +15,7 @@ from zkharness.places import REPO, VERSIONS
 from zkharness.servers import JAVA, OURS
 
 FILE = "bench/bench_results.json"
-PUBLISHED = ("ensemble", "tls", "failover", "restart")
+PUBLISHED = ("ensemble", "tls", "pipelines", "failover", "restart")
 # In shorter passes, the same Java server has shown little more than half of its rate.
 SECS_MIN = 10
 # Fewer passes have no median that ignores an outlier.

@@ -62,7 +62,7 @@ fn seconds(text: &str) -> Result<Duration> {
 }
 
 impl Plan {
-    fn tally(&self) -> Result<Tally> {
+    pub(crate) fn tally(&self) -> Result<Tally> {
         Tally::start(&self.pids, self.window_ms.map(Duration::from_millis))
     }
 

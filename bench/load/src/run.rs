@@ -13,6 +13,7 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde::Serialize;
 use std::fmt::Write;
 use std::net::SocketAddr;
+use std::time::Instant;
 
 /// Sessions send no pings until all are open, so they ask for a long timeout. The server may give less.
 const SESSION_MS: i32 = 600_000;
@@ -30,8 +31,12 @@ pub(crate) enum Operation {
     Create,
     /// Reads and writes by `--read-percent`.
     Mixed,
-    /// Gets, lists, creates, sets, deletes and multis on `--tree`. With `--rate`, a third of the reads are lists.
+    /// The requests of ClickHouse's inserts, on `--tree`. With `--rate`, a mix in which a third of the reads are lists.
     Clickhouse,
+    /// The requests of `--kinds` in turn, on `--tree`.
+    Turns,
+    /// Opens a session and closes it, one at a time.
+    Sessions,
 }
 
 #[derive(Args)]
@@ -53,8 +58,10 @@ pub(crate) struct Options {
     #[arg(long, default_value_t = 1000)]
     keys: u64,
     /// Use so many nodes of the tree that `fill` has made, with their own sizes, instead of `--keys` and `--size`.
-    #[arg(long, required_if_eq("op", "clickhouse"), value_parser = clap::value_parser!(u64).range(shape::NODES_MIN..))]
+    #[arg(long, required_if_eq_any([("op", "clickhouse"), ("op", "turns")]), value_parser = clap::value_parser!(u64).range(shape::NODES_MIN..))]
     tree: Option<u64>,
+    #[arg(long, value_enum, value_delimiter = ',', required_if_eq("op", "turns"))]
+    kinds: Vec<Kind>,
     /// Watches that further sessions set beforehand, each on a path of its own. The load triggers none.
     #[arg(long, default_value_t = 0)]
     watches: u64,
@@ -90,9 +97,17 @@ pub(crate) fn run(options: &Options) -> Result<Report> {
     let active = options.active.unwrap_or(sessions);
     ensure!(sessions > 0 && options.keys > 0, "--sessions and --keys are at least 1");
     ensure!((1..=sessions).contains(&active), "--active is between 1 and --sessions");
-    let figures = if let Some(nodes) = options.tree {
-        let mut workload = Workload::new(mix(options)?, nodes, active);
-        drive(&options.plan, open(options)?, active, |session, out, xid| workload.queue(session, out, xid))?
+    let figures = if op == Operation::Sessions {
+        open_and_close(options)?
+    } else if let Some(nodes) = options.tree {
+        let (mut workload, mix) = (Workload::new(nodes, active), mix(options)?);
+        drive(&options.plan, open(options)?, active, |session, out, xid| {
+            let kind = match mix {
+                Some(mix) => workload.draw(mix),
+                None => options.kinds[(xid - 1) as usize % options.kinds.len()],
+            };
+            workload.queue(kind, session, out, xid)
+        })?
     } else {
         let data = Rng::new(2).letters(size);
         prepare(options, active, &data)?;
@@ -101,15 +116,29 @@ pub(crate) fn run(options: &Options) -> Result<Report> {
     Ok(Report { op, size, sessions, depth: options.plan.depth, figures })
 }
 
-fn mix(options: &Options) -> Result<Mix> {
-    Ok(match options.op {
+/// None if the kinds take turns.
+fn mix(options: &Options) -> Result<Option<Mix>> {
+    Ok(Some(match options.op {
         Operation::Get => &[(Kind::Get, 1)],
         Operation::Set => &[(Kind::Set, 1)],
         Operation::Create => &[(Kind::Keep, 1)],
         Operation::Clickhouse if options.plan.rate > 0 => clickhouse::PACED,
-        Operation::Clickhouse => clickhouse::FULL_SPEED,
-        Operation::Mixed => anyhow::bail!("--op mixed does not work with --tree; use --op clickhouse"),
-    })
+        Operation::Clickhouse => clickhouse::INSERTS,
+        Operation::Turns => return Ok(None),
+        Operation::Mixed | Operation::Sessions => {
+            anyhow::bail!("this --op does not work with --tree; use --op clickhouse")
+        }
+    }))
+}
+
+fn open_and_close(options: &Options) -> Result<Figures> {
+    let (mut tally, end) = (options.plan.tally()?, Instant::now() + options.plan.secs);
+    while Instant::now() < end {
+        let began = Instant::now();
+        let error = Session::open(options.servers[0])?.call(wire::close_session)?;
+        tally.add(began, Instant::now(), error == 0);
+    }
+    tally.figures(&options.plan.pids, 0)
 }
 
 /// The requests of a load without a tree.
@@ -202,8 +231,9 @@ fn open(options: &Options) -> Result<Vec<Session>> {
     }
     for first in (0..options.locks).step_by(BATCH as usize) {
         let count = BATCH.min(options.locks - first) as usize;
-        let errors =
-            sessions[0].call_many(count, |out, xid, _| wire::create_lock(out, xid, "/zkload-lock-"))?;
+        let errors = sessions[0].call_many(count, |out, xid, _| {
+            wire::create_ephemeral(out, xid, "/zkload-lock-", wire::EPHEMERAL_SEQUENTIAL)
+        })?;
         ensure!(errors.iter().all(|error| *error == 0), "the server refused a lock after {first}");
     }
     for first in (0..options.watches).step_by(BATCH as usize) {

@@ -14,13 +14,14 @@ const PARENTS: [&str; 9] = [
     "",
     "/01",
     BLOCKS,
-    "/01/replicas",
+    REPLICAS,
     "/01/replicas/clickhouse-01-01",
     "/01/replicas/clickhouse-01-02",
     PARTS[0],
     PARTS[1],
     QUEUE,
 ];
+pub(crate) const REPLICAS: &str = "/01/replicas";
 pub(crate) const BLOCKS: &str = "/01/blocks";
 pub(crate) const PARTS: [&str; 2] =
     ["/01/replicas/clickhouse-01-01/parts", "/01/replicas/clickhouse-01-02/parts"];

@@ -7,14 +7,21 @@ pub(crate) mod op {
     pub(crate) const EXISTS: i32 = 3;
     pub(crate) const GET_DATA: i32 = 4;
     pub(crate) const SET_DATA: i32 = 5;
+    pub(crate) const GET_ACL: i32 = 6;
     pub(crate) const GET_CHILDREN: i32 = 8;
+    pub(crate) const SYNC: i32 = 9;
     pub(crate) const PING: i32 = 11;
     pub(crate) const MULTI: i32 = 14;
+    pub(crate) const MULTI_READ: i32 = 22;
     pub(crate) const AUTH: i32 = 100;
     pub(crate) const CLOSE_SESSION: i32 = -11;
     /// In a multi: the end, or a failed operation.
     pub(crate) const NONE: i32 = -1;
 }
+
+/// Modes of a create.
+pub(crate) const EPHEMERAL: i32 = 1;
+pub(crate) const EPHEMERAL_SEQUENTIAL: i32 = 3;
 
 pub(crate) const NO_NODE: i32 = -101;
 pub(crate) const NODE_EXISTS: i32 = -110;
@@ -99,13 +106,17 @@ pub(crate) fn log_in(out: &mut Vec<u8>, xid: i32, user_and_password: &str) {
     });
 }
 
-/// Creates an ephemeral sequential node.
-pub(crate) fn create_lock(out: &mut Vec<u8>, xid: i32, prefix: &str) {
+/// `getACL` or `sync`.
+pub(crate) fn of_path(out: &mut Vec<u8>, xid: i32, op: i32, path: &str) {
+    request(out, xid, op, |b| put_buffer(b, path.as_bytes()));
+}
+
+pub(crate) fn create_ephemeral(out: &mut Vec<u8>, xid: i32, path: &str, mode: i32) {
     request(out, xid, op::CREATE, |b| {
-        Change::Create(prefix, b"").record(b);
+        Change::Create(path, b"").record(b);
         // The flags end the record.
         b.truncate(b.len() - 4);
-        put_i32(b, 3);
+        put_i32(b, mode);
     });
 }
 
@@ -167,6 +178,20 @@ pub(crate) fn multi(out: &mut Vec<u8>, xid: i32, fill: impl FnOnce(&mut Vec<u8>)
         fill(b);
         multi_header(b, op::NONE);
     });
+}
+
+/// A `multiRead` whose parts `fill` appends with [`get_in_multi`].
+pub(crate) fn multi_read(out: &mut Vec<u8>, xid: i32, fill: impl FnOnce(&mut Vec<u8>)) {
+    request(out, xid, op::MULTI_READ, |b| {
+        fill(b);
+        multi_header(b, op::NONE);
+    });
+}
+
+pub(crate) fn get_in_multi(out: &mut Vec<u8>, path: &str) {
+    multi_header(out, op::GET_DATA);
+    put_buffer(out, path.as_bytes());
+    out.push(false.into());
 }
 
 pub(crate) fn set_data(out: &mut Vec<u8>, xid: i32, path: &str, data: &[u8]) {
