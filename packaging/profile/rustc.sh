@@ -5,4 +5,11 @@ case ${CARGO_PKG_NAME:-} in
 zk-*) metadata=$CARGO_PKG_NAME ;;
 *) metadata=${CARGO_PKG_NAME:-}-${CARGO_PKG_VERSION:-} ;;
 esac
-exec ${PROFILE_NEXT_WRAPPER:+"$PROFILE_NEXT_WRAPPER"} "${@/#metadata=*/metadata=$metadata}"
+
+# Cargo can set link-time optimisation only for all programs of a build. It needs the bitcode of each library.
+arguments=("${@/#metadata=*/metadata=$metadata}")
+arguments=("${arguments[@]/#embed-bitcode=no/embed-bitcode=yes}")
+if [ "${CARGO_BIN_NAME:-}" = zk-server ]; then
+  arguments=("${arguments[@]/#lto=off/lto=thin}")
+fi
+exec ${PROFILE_NEXT_WRAPPER:+"$PROFILE_NEXT_WRAPPER"} "${arguments[@]}"
