@@ -60,6 +60,6 @@ def test_twenty_ensembles_begin_with_one_line_each_and_the_troubled_ones_first(o
     print("\n".join(rows))
     assert len(rows) == 20
 
-    names = re.findall(r"without-\w+|team-\d+", operator.get("/"))
+    names = list(dict.fromkeys(re.findall(r"without-\w+|team-\d+", operator.get("/"))))
     assert set(names[:2]) == {zoo.name for zoo in troubled}
     picture(tmp_path, f"http://127.0.0.1:{operator.port}/", LIGHT, "--window-size=1400,1200")

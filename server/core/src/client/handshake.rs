@@ -156,7 +156,11 @@ impl ClientConn {
         else {
             return self.close(CloseReason::Internal(format!("session {session} established twice")));
         };
-        self.liveness = Liveness::since(now.mono);
+
+        // The leader has counted the timeout since it proposed the session, which may have waited long behind other writes.
+        self.liveness = Liveness::since(new_session_asked_at.unwrap_or(now.mono));
+        self.liveness.hear(now.mono);
+        self.touch(now);
 
         // A new session is a transaction, answered as such; one that is resumed is not (upstream
         // `revalidateSession`).

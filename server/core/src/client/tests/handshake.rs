@@ -163,3 +163,19 @@ fn four_letter_words_are_told_from_lengths() {
     assert_eq!(is_four_letter_word(&45_i32.to_be_bytes()), None);
     assert_eq!(is_four_letter_word(b"RUOK"), None);
 }
+
+/// Fault: a session whose creation took most of its timeout expired right after the client had got it.
+#[test]
+fn a_session_that_took_long_to_create_is_renewed_at_once() {
+    for (took_ms, renewals) in [(10, 0), (9_000, 1)] {
+        let mut rig = Rig::new();
+        rig.connect(&connect_request());
+        rig.commands();
+
+        rig.now.mono = rig.now.mono.plus_ms(took_ms);
+        rig.push(ClientMessage::Established { session: SESSION, timeout_ms: 10_000 });
+
+        let is_renewal = |command: &&ClientCommand| matches!(command, ClientCommand::Touch { .. });
+        assert_eq!(rig.commands().iter().filter(is_renewal).count(), renewals);
+    }
+}
