@@ -122,7 +122,7 @@ def test_a_wrong_source_is_refused_with_its_field(zoo, tmp_path):
     for changes, target, expected in [
         ({"destinationPath": "/empty"}, {}, "source.destinationPath: there is no backup"),
         ({"serverName": "other"}, {}, "source.serverName: this path has no backup of other: correct destinationPath, or name one of zoo"),
-        ({"uid": "other"}, {}, "source.uid: name one of"),
+        ({"uid": "other"}, {}, "source.uid: no backups have that uid"),
         ({}, {"time": "2001-01-01 00:00:00+02"}, "time: the backups begin at"),
         ({}, {"time": "2999-01-01T00:00:00Z"}, "time: the backups end at"),
         ({}, {"time": "2026-01-01 12:00"}, 'time: "2026-01-01 12:00" is no time with a zone'),

@@ -105,9 +105,9 @@ def confine_an_application(reader: Reader, zoo: ZkEnsemble) -> None:
     (reader.folder / "jaas.conf").write_text(block("tasks/authentication.md", "user_admin"))
     reader.run(block("tasks/authentication.md", "--from-file=jaas.conf\n"))
     zoo.spec["auth"] = {"secretName": "zoo-users"}
-    zoo.apply(**spec(block("tasks/chroots.md", "enforceChroots")), **spec(block("tasks/chroots.md", "tenants:"))).wait_rolled_out()
+    zoo.apply(**spec(block("tasks/chroots.md", "enforceChroots")), **spec(block("tasks/chroots.md", "namespace: team-a, path"))).wait_rolled_out()
     reader.follow("tutorials/clickhouse.md", "2. Give ClickHouse a chroot")
-    for fields in (block("tasks/chroots.md", "scheme: sasl"), block("tasks/chroots.md", "requestsPerSecond")):
+    for fields in (block("tasks/chroots.md", "scheme: sasl"), block("tasks/chroots.md", "bytesPerSecond")):
         namespace.kubectl("patch", "zknode/clickhouse", "--type=merge", "-p", fields)
     namespace.kubectl("wait", "--for=condition=Ready", "zknode/clickhouse", "--timeout=50s")
     container = {"name": "application", "image": zoo.pods()["zoo-0"]["spec"]["containers"][0]["image"], "command": ["env"]}

@@ -57,6 +57,11 @@ def test_the_example_follows_the_old_ensemble(operator, namespace):
     namespace.type(block("tasks/migration.md", "delete networkpolicy"))
     assert f"{NAME}-migration" not in namespace.list("networkpolicy")
 
+    for line in block("tasks/migration.md", "delete zke zoo").splitlines():
+        namespace.type(line)
+    with client(old.address()) as zk:
+        assert zk.get("/old")[0] == b"data"
+
 
 @pytest.fixture
 def enforced_policies(namespace):

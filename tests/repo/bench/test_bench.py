@@ -116,7 +116,7 @@ def test_a_part_replaces_its_own_table_and_keeps_the_others(root: Path) -> None:
     assert "nine Java clients, ms | 1,000 (950 to 1,100) | 3,000 (2,900 to 3,100) |\n" in readme
     assert "2 cores (Model 1, 8 GiB)" in readme
     assert "7,777" not in readme + benchmarks
-    assert benchmarks.count(UNMEASURED) == 2
+    assert benchmarks.count(UNMEASURED) == 3
     assert all(fact in benchmarks for fact in ("Java 3.9.0", "2001-02-03", "abc1234", "3 alternating passes of 10 s", "2 cores (Model 1, 8 GiB)", "openjdk 17"))
     # The text outside the markers is as it was.
     bench_results.save(root, {})

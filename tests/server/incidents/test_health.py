@@ -26,7 +26,7 @@ def unusual(zoo: Scene, member: Member) -> dict[str, object]:
     """The gauges that differ from those of a healthy member."""
     with urlopen(f"http://{zoo.admin(member)}/metrics", timeout=10) as answer:
         found = re.findall(r'^(scrub_faults|\w+(?=\{member))(?:\{member="[\d-]+"(?:,reason="(\w+)")?\})? (\d+)$', answer.read().decode(), re.M)
-    assert len(found) == 13, found
+    assert len(found) == 14, found
     return {reason or series: "now" if 0 <= time.time() - int(value) < 300 else int(value) for series, reason, value in found if value != "0"}
 
 

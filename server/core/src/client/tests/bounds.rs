@@ -259,7 +259,7 @@ fn a_request_beyond_the_places_at_the_core_waits_with_everything_behind_it() {
     assert_eq!(rig.sent(), [0; 0], "a write that had to wait carries no read");
     rig.reply(3, 0, Response::Empty);
     assert_eq!((rig.sent(), rig.xids()), (vec![5], vec![1, 2, 3, 4]));
-    assert_eq!(rig.conn.take_tally().waits, 1);
+    assert_eq!(rig.conn.take_tally().waits, 2);
 }
 
 #[test]
