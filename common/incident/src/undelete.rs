@@ -20,6 +20,7 @@ use crate::show::{self, CommandReport};
 
 /// Further rounds of deletes for one page, for the nodes that clients create meanwhile.
 const SPARE_ROUNDS: u64 = 3;
+const NO_LEADER: &str = "undelete needs the leader, and no member that answers leads";
 
 /// What one pass through the pages does.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -41,8 +42,7 @@ struct Undelete<'a> {
 
 impl Undelete<'_> {
     async fn ask_leader<T: DeserializeOwned>(&self, question: &Question) -> anyhow::Result<T> {
-        let leader =
-            self.query.leader().context("undelete needs the leader, and no member that answers leads")?;
+        let leader = self.query.leader().context(NO_LEADER)?;
         leader.member.ask(question).await.map_err(|unanswered| match unanswered {
             Unanswered::Refused(why) => anyhow!(why),
             other => anyhow!("the leader {}: {}", self.query.name(leader.id), why(other)),
@@ -246,7 +246,7 @@ pub(crate) async fn run<'a>(
 ) -> anyhow::Result<CommandReport> {
     let root = args.path.as_str();
     ensure!(!format!("{root}/").starts_with("/zookeeper/"), "{root} belongs to the server");
-    query.leader().context("undelete needs the leader, and no member that answers leads")?;
+    query.leader().context(NO_LEADER)?;
     let mut undelete =
         Undelete { query, root, how, nodes: PutBack::default(), pruned: Pruned::default(), ephemerals: 0 };
     let before = if how.replace { Some(undelete.check_subtree().await?) } else { None };
@@ -260,6 +260,7 @@ pub(crate) async fn run<'a>(
 
         show::note(&format!("if this is interrupted, go on with: {repetition}"));
         undelete.pass(&past, Pass::Prune).await?;
+        // The last page has ended the source's job, so the second pass needs a new one.
         let same_point = PastArgs { path: args.path.clone(), at: Moment::At(At::Zxid(past.value.zxid)) };
         undelete.pass(&recall(query, &same_point, true).await?.0, Pass::PutBack).await
     };

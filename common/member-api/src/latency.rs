@@ -12,8 +12,9 @@ use serde::{Deserialize, Serialize};
 pub const SLOW_MS: u64 = 250;
 /// So much traffic can fill a sound disk or link.
 pub(crate) const HEAVY_BYTES_PER_SECOND: u64 = 5 << 20;
-/// A write waits for up to two fsyncs or round trips, so this delay explains slow writes however slow they are.
+/// This delay alone can make writes slow, so it is a cause however slow they are.
 const DECISIVE_DELAY_MS: u64 = SLOW_MS / 2;
+/// From here on, the CPU limit holds a member back for at least as long as it lets it run.
 const THROTTLED_PERCENT: u64 = 50;
 
 /// The figures of one member for the last 30 seconds. Times are medians.
@@ -115,6 +116,7 @@ impl Slowness {
 
 /// What delays the writes at `slow`.
 fn causes(slow: &Measured<'_>, members: &[Measured<'_>], quorum: usize) -> Vec<(Cause, i64)> {
+    // A write waits for up to two fsyncs or round trips, so a quarter of its time in each can explain half of it.
     let least_ms = (slow.latency.write_ms.unwrap_or(SLOW_MS).max(SLOW_MS) / 4).min(DECISIVE_DELAY_MS);
     let fault_of = |member: &Measured<'_>| fault(member, members, least_ms);
     let sound_voters = members.iter().filter(|member| member.votes && fault_of(member).is_none()).count();

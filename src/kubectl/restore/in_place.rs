@@ -240,7 +240,7 @@ async fn stop(cluster: &Cluster, restored: &ZkEnsemble) -> anyhow::Result<()> {
     delete_orphans::<ConfigMap>(cluster, restored).await
 }
 
-/// Deletes the objects of this kind that the old resource has left, except the CA for the clients.
+/// Deletes the objects of this kind that the old resource has left. The CA stays, because the clients' pods mount it.
 async fn delete_orphans<K>(cluster: &Cluster, restored: &ZkEnsemble) -> anyhow::Result<()>
 where
     K: Resource<DynamicType = (), Scope = NamespaceResourceScope>
