@@ -179,8 +179,9 @@ fn marker(host: &mut impl Host, marker: &Marker) -> Result<Persisted, StoreError
     Ok(Persisted::Done)
 }
 
-/// Until the new history is durable, the quarantine may have the only other copy of an old record. So it gives up only what the
-/// installation of the snapshot and the log needs, and frees space for later snapshots afterwards.
+/// An installation writes the new history beside the old one, which is in use or in a quarantine. Until the new history is durable,
+/// the old files may have the only other copy of a record. So they give up only what the snapshot and the log need. A quarantine
+/// outlives the installation, and frees space for later snapshots afterwards.
 fn with_headroom<H: Host>(
     host: &mut H,
     tree_snapshot: &DataTree,
@@ -189,15 +190,25 @@ fn with_headroom<H: Host>(
     install: impl FnOnce(&mut Store<H::Disk>) -> Result<(), StoreError>,
 ) -> Result<(), StoreError> {
     let (space, store) = (host.gauge(), host.store());
-    let Some(spare) = store.spare_files() else { return install(store) };
     let bytes = if received.is_some() {
         0
     } else {
         stream_snapshot(tree_snapshot, tree_snapshot.last_processed(), &mut |_| Ok(()))?
     };
-    report_thinned(
-        &store.remove_spare_files(&spare, bytes, &|| space().has_headroom_to_install(bytes, log))?,
-    );
+    let has_headroom = || space().has_headroom_to_install(bytes, log);
+
+    let Some(spare) = store.spare_files() else {
+        let removed = store.purge_for_install(&has_headroom)?;
+        if !removed.is_empty() {
+            info!(
+                ?removed,
+                "the space is short: removed old files before the leader's snapshot replaces all"
+            );
+        }
+        return install(store);
+    };
+
+    report_thinned(&store.remove_spare_files(&spare, bytes, &has_headroom)?);
     install(store)?;
     let bytes = received.unwrap_or(bytes);
     report_thinned(&store.remove_spare_files(&spare, 0, &|| space().has_headroom_for_history(bytes))?);

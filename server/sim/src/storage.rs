@@ -120,6 +120,8 @@ pub struct Storage {
     repairs_itself: bool,
     /// Half of the installations find a full volume.
     is_tight: bool,
+    /// See [`Options::volume`].
+    volume: Option<u64>,
     /// The transactions that the last load applied.
     pub replayed: Vec<Entry>,
 }
@@ -142,6 +144,7 @@ impl Storage {
             purge: options.purge,
             repairs_itself: !options.standalone && options.on_unusable != OnUnusable::Exit,
             is_tight: false,
+            volume: options.volume,
             replayed: Vec::new(),
         }
     }
@@ -253,7 +256,10 @@ impl Storage {
     pub fn receive(&self, link: LinkId, stream: &Bytes, tree: &DataTree) {
         let database = stream.slice(..stream.len() - 4 - zk_jute::quorum::SNAP_SIGNATURE.len());
         let parts = [ReceivedPart::Bytes(database), ReceivedPart::End(tree.tail())].into_iter();
-        zk_store::receive_snapshot(&self.disk, &self.config, (link.0, tree.last_processed()), parts);
+        let transfer = (link.0, tree.last_processed());
+        // The store gives the file up if it takes too much of the free space, so it must see the size of a small volume.
+        self.disk
+            .within(self.volume, || zk_store::receive_snapshot(&self.disk, &self.config, transfer, parts));
     }
 
     /// Carries one operation out.
@@ -341,8 +347,8 @@ impl Host for Storage {
     }
 
     fn gauge(&self) -> Box<dyn Fn() -> DiskSpace> {
-        let (disk, total) =
-            (self.disk.clone(), if self.is_tight { self.disk.used() as u64 } else { 1 << 40 });
+        let disk = self.disk.clone();
+        let total = if self.is_tight { disk.used() as u64 } else { self.volume.unwrap_or(1 << 40) };
         Box::new(move || measure(&disk, total))
     }
 

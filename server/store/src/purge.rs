@@ -209,6 +209,19 @@ impl<D: Disk> Store<D> {
         self.remove_until(unneeded, enough)
     }
 
+    /// Makes room for a snapshot that will replace all files. It removes the oldest ones until `enough` is true, and keeps the newest
+    /// intact snapshot with all later logs. So the history stays whole if the installation fails.
+    ///
+    /// # Errors
+    /// As [`Self::purge`].
+    pub fn purge_for_install(&mut self, enough: &dyn Fn() -> bool) -> Result<Vec<PathBuf>, StoreError> {
+        if enough() {
+            return Ok(Vec::new());
+        }
+        let check = PurgeCheck { retain: 1, reads: 1, ..self.begin_purge(MIN_RETAIN)? };
+        self.finish_purge_until(check.verify()?, enough)
+    }
+
     fn accept_plan(&mut self, plan: PurgePlan) -> Result<Option<Vec<Unneeded>>, StoreError> {
         self.health.ready()?;
         if plan.generation != self.snapshots.generation() {

@@ -118,6 +118,16 @@ impl SimDisk {
         self.model().limit(bytes);
     }
 
+    /// Allows `bytes` in all while `work` runs, unless the disk has a limit already.
+    pub fn within(&self, bytes: Option<u64>, work: impl FnOnce()) {
+        if bytes.is_none() || self.model().capacity().is_some() {
+            return work();
+        }
+        self.limit(bytes.map(|bytes| bytes as usize));
+        work();
+        self.limit(None);
+    }
+
     /// Bytes occupied.
     pub fn used(&self) -> usize {
         self.model().used()

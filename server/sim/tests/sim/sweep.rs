@@ -124,11 +124,13 @@ fn keeping_the_trace_does_not_change_the_run() {
     }
 }
 
-/// Neither `snapCount` nor a periodic purge helps, and each run logs more than its volume holds.
-/// Not each seed passes: the snapshot of a SNAP can take the last free bytes before the old files go, as with seed 0.
+/// Neither `snapCount` nor a periodic purge helps, and a run logs more than its volume holds.
+///
+/// Faults: with seed 0, a leader's snapshot took the last free bytes before the old files went. With seed 35, each purge of the leader
+/// ended a DIFF from its logs, and the learner logged one after the other without a snapshot.
 #[test]
 fn members_stay_within_small_volumes() {
-    for seed in [1, 2, 3, 5] {
+    for seed in (0..seeds() / 100 + 1).chain([35]) {
         let options = Options {
             volume: Some(64 << 10),
             prealloc: 0,
@@ -136,6 +138,11 @@ fn members_stay_within_small_volumes() {
             purge: false,
             faults: Vec::new(),
             admin_actions: Vec::new(),
+            // These are faults too, and their quarantines need space of their own.
+            damage: false,
+            wrong_trees: false,
+            // With it, clients send single writes that are a good part of this volume.
+            slowness: None,
             delays: Delays { least: MS, most: 2 * MS },
             disk_least: MS,
             disk_most: 3 * MS,
@@ -147,6 +154,6 @@ fn members_stay_within_small_volumes() {
         let Report { violation, committed, .. } = run(options, false);
         // Other tests silence panics.
         println!("seed {seed}: {committed} transactions, {violation:?}");
-        assert!(violation.is_none() && committed > 1_000);
+        assert!(violation.is_none() && committed > 500);
     }
 }

@@ -87,6 +87,25 @@ fn a_log_on_a_small_volume_is_extended_in_small_steps() {
 }
 
 #[test]
+fn a_purge_for_an_installation_keeps_the_newest_intact_snapshot_with_its_logs() {
+    let disk = MemDisk::new();
+    let (mut store, _) = recovered(&disk);
+    for round in 0..3 {
+        log(&mut store, 1, 2 * round + 1..=2 * round + 2);
+        store.roll().expect("roll");
+        snapshot(&mut store, zxid(1, 2 * round + 1));
+    }
+    assert!(store.purge_for_install(&|| true).expect("purged").is_empty());
+
+    crate::common::write(&disk, "snapshot.100000005", b"damaged");
+    let removed = store.purge_for_install(&|| false).expect("purged");
+    let removed: Vec<_> = removed.iter().filter_map(|path| path.file_name()?.to_str()).collect();
+    assert_eq!(removed, ["snapshot.100000001", "log.100000001"]);
+    let found = Store::open(disk, config()).recover(TreeSnapshot::default).expect("the history is whole");
+    assert_eq!(found.last_logged, zxid(1, 6));
+}
+
+#[test]
 fn a_purge_that_stops_early_leaves_each_snapshot_with_its_logs() {
     for files in 0..10 {
         let disk = MemDisk::new();

@@ -355,8 +355,8 @@ impl MemberState {
 impl Ctx<'_> {
     /// How many bytes of transactions a learner may get from the logs instead of a snapshot; 0 for none.
     pub(crate) fn log_sync_limit(&self) -> usize {
-        let snapshot = self.member.snapshot_bytes();
-        (snapshot as f64 * self.member.config.log_sync_factor) as usize
+        let by_setting = (self.member.snapshot_bytes() as f64 * self.member.config.log_sync_factor) as u64;
+        by_setting.min(self.member.diff_bytes_max()) as usize
     }
 
     pub(crate) fn observe(&mut self, observation: Observation) {

@@ -29,12 +29,17 @@ impl MemberState {
         tree.approximate_data_size() + (tree.node_count() * STORED_NODE) as u64
     }
 
-    /// True if the transactions after `after` are too large for a DIFF. A learner writes no snapshot during a
+    /// The most bytes of transactions that a DIFF should have, from memory or from the logs. A learner writes no snapshot during a
     /// synchronization, and its volume is taken to be like this member's.
+    pub(super) fn diff_bytes_max(&self) -> u64 {
+        // A snapshot in place of the DIFF helps only if it is smaller.
+        self.snapshots.log_max().max(self.snapshot_bytes())
+    }
+
+    /// True if the transactions in memory after `after` are too large for a DIFF.
     pub(crate) fn overfills_a_learner(&self, after: Zxid, until: Zxid) -> bool {
         let bytes: u64 = self.journal.history(after, until).map(|txn| txn.bytes.len() as u64).sum();
-        // A snapshot in place of the DIFF helps only if it is smaller.
-        bytes > self.snapshots.log_max() && bytes > self.snapshot_bytes()
+        bytes > self.diff_bytes_max()
     }
 
     /// True if old files can go only after another snapshot, and no transaction has come since the last one.
