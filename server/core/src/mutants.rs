@@ -222,6 +222,7 @@ pub const ALL: &[(&str, &str)] = &[
     ("backlog_ends_role", "a leader that clients give too much to do gives up instead of holding them back"),
     ("persistent_watch_once", "a persistent watch is gone after its first event"),
     ("sync_without_quorum", "a leader that was replaced answers a sync"),
+    ("sync_trusts_any_follower", "a leader answers the sync of a follower with which it is no quorum"),
     ("expired_before_commit", "a leader says that a session has expired, and that is never committed"),
     ("answers_without_lease", "a member that is cut off answers a session that has expired"),
     ("pauses_count", "sessions expire because their server did not run"),

@@ -120,6 +120,7 @@ const PAIRS: &[(&str, &str, &str)] = &[
     ("epoch_file_trusted", "flipped_bit_in_the_current_epoch", "EpochEntered"),
     ("epoch_ends_ignored", "log_loses_the_end_of_an_epoch", "DigestPredicted"),
     ("sync_without_quorum", "replaced_leader_answers_no_sync", "SyncIsFresh"),
+    ("sync_trusts_any_follower", "minority_answers_no_sync", "SyncIsFresh"),
     ("expired_before_commit", "cut_off_leader_expires_nothing", "ExpiredIsTrue"),
     ("answers_without_lease", "cut_off_follower_stops_answering", "AnsweredSessionLives"),
     ("pauses_count", "all_members_stand_still", "expect-never"),

@@ -4,7 +4,7 @@
 //! Suppose that A is cut off, and B and C have elected another leader. If A answered a `sync` at once, its client would go on to
 //! read stale data. So such an answer waits behind a [`Barrier`]: until all earlier proposals are committed,
 //! and until a quorum has answered something that was sent after the question came. That is a round of PINGs,
-//! or a later proposal.
+//! or a later proposal. A follower that forwards a `sync` still follows, so it needs to answer nothing more.
 //!
 //! A third kind of answer tells a learner that a session is resumed. The leader logs that as a transaction, so the answer waits
 //! for its commit, and needs no PINGs.
@@ -48,13 +48,30 @@ impl Leader {
             return self.send_answer(ctx, answer, after);
         }
 
-        // The leader has just proposed a transaction that logs the resumed session, and its commit is proof enough.
-        let round =
-            if matches!(answer, DeferredAnswer::ResumedAt(..)) { NO_ROUND } else { self.rounds.next() };
-        mutate!(mutant!("sync_without_quorum") && answer.is_sync() => round = NO_ROUND);
+        let needs_round = self.needs_round(ctx, answer);
+        mutate!(mutant!("sync_without_quorum") && answer.is_sync() => needs_round = false);
+        mutate!(mutant!("sync_trusts_any_follower") && matches!(answer, DeferredAnswer::SyncAt(_)) => needs_round = false);
+        let round = if needs_round { self.rounds.want_next() } else { NO_ROUND };
 
         self.barriers.push_back(Barrier { after, round, answer });
         self.confirm_rounds(ctx);
+    }
+
+    /// False if `answer` has its proof without PINGs.
+    fn needs_round(&self, ctx: &Ctx<'_>, answer: DeferredAnswer) -> bool {
+        match answer {
+            // The leader has just proposed a transaction that logs the resumed session, and its commit is proof enough.
+            DeferredAnswer::ResumedAt(..) => false,
+            // Neither this member nor the sender had accepted a later epoch when the client asked. If the two are a quorum, as of
+            // three voters, no later leader can have committed a write by then.
+            DeferredAnswer::SyncAt(link) => {
+                let witnesses = self.self_and_followers(ctx, |handler| handler.link == link);
+                !ctx.member.quorum().is_quorum(witnesses)
+            }
+            DeferredAnswer::SyncHere(_) | DeferredAnswer::ExpiredHere(_) | DeferredAnswer::ExpiredAt(..) => {
+                true
+            }
+        }
     }
 
     /// Sends the answers whose wait is over.

@@ -84,8 +84,7 @@ impl Leader {
             self.release_barriers(ctx, Zxid::ZERO);
 
             // The answers that wait share the next round, which begins only when the open ones are confirmed.
-            let is_round_wanted =
-                self.barriers.back().is_some_and(|barrier| barrier.round == self.rounds.next());
+            let is_round_wanted = !self.barriers.is_empty() && self.rounds.is_next_wanted();
             if !is_round_wanted || self.rounds.has_open() {
                 return;
             }

@@ -24,6 +24,8 @@ pub(super) struct PingRounds {
     confirmed_sent_at: Instant,
     /// The later rounds. Bound: the heartbeats of `initLimit`, after which a leader without a quorum has left.
     open: VecDeque<OpenRound>,
+    /// The last round for which an answer has waited.
+    wanted: usize,
     /// True if the last round allowed the followers to replace a silent leader before `syncLimit`. The leader then leaves as
     /// quickly if it hears no quorum.
     pub(super) hurried: bool,
@@ -75,8 +77,14 @@ impl PingRounds {
         self.confirmed + self.open.len()
     }
 
-    pub(super) fn next(&self) -> usize {
-        self.last_sent() + 1
+    /// Returns the next round, and notes that an answer waits for it.
+    pub(super) fn want_next(&mut self) -> usize {
+        self.wanted = self.last_sent() + 1;
+        self.wanted
+    }
+
+    pub(super) fn is_next_wanted(&self) -> bool {
+        self.wanted > self.last_sent()
     }
 
     /// True if no round was sent at or after `at`.
@@ -108,8 +116,8 @@ impl DeferredAnswer {
 pub(super) struct Barrier {
     /// The last proposal when the question came, so that the answer follows all earlier writes.
     pub after: Zxid,
-    /// The round whose confirmation gives the proof. A quorum that logs a later proposal than `after` gives it too. For
-    /// `ResumedAt`, this is a number that counts as confirmed from the start.
+    /// The round whose confirmation gives the proof. A quorum that logs a later proposal than `after` gives it too. If the
+    /// answer needs no round, this is a number that counts as confirmed from the start.
     pub round: usize,
     pub answer: DeferredAnswer,
 }
