@@ -96,7 +96,7 @@ package: build ## a Debian package and a tar archive of the server, with upstrea
 	@python3 packaging/package.py --binaries $(TARGET)/release --output $(TARGET)/packages
 
 bench: setup-bench ## our server beside the Java server; writes the published tables
-	@python3 bench/bench.py --secs $(BENCH_SECS)
+	@. tests/harness/common.sh && "$$VENV_DIR/bin/python" bench/bench.py --secs $(BENCH_SECS)
 
 profile: ## records the profile with which release builds are optimised
 	@$(SETUP) profile

@@ -16,20 +16,60 @@ import statistics
 import sys
 import time
 import traceback
+from collections.abc import Callable
+from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "tests/harness"))
 
+import bench_commands
 import bench_pages
+import bench_plugin
+import bench_requests
 import bench_results
 from bench_chart import draw
 from bench_figures import OUT, Figures
-from bench_parts import CPU, JVM, PARTS, ROWS, SERVERS, Bench
+from bench_parts import CPU, JVM, ROWS, SERVERS, ZOOKEEPERS, Bench
 from bench_results import PASSES_MIN, PUBLISHED, SECS_MIN, Measurement
-from bench_servers import BEFORE, ETCD, NETTY, Builds, etcd_load, scratch, some_of
+from bench_servers import BEFORE, ETCD, FLOORS, NETTY, Builds, etcd_load, scratch, some_of
 from zkharness.load import Load
 from zkharness.places import REPO
 from zkharness.servers import JAVA, OURS
+
+
+@dataclass(frozen=True)
+class Part:
+    # The servers that it can measure.
+    servers: tuple[str, ...]
+    measure: Callable[[Bench, list[str]], None]
+
+
+def pass_by_pass(one_pass: Callable[[Bench, str], None]) -> Callable[[Bench, list[str]], None]:
+    def all_passes(bench: Bench, servers: list[str]) -> None:
+        for server in bench.turns(servers):
+            one_pass(bench, server)
+
+    return all_passes
+
+
+PARTS = {
+    "ensemble": Part((*FLOORS, *ZOOKEEPERS, NETTY), partial(Bench.throughput, count=3, name="3 members")),
+    "tls": Part(ZOOKEEPERS, Bench.throughput_with_tls),
+    "pipelines": Part(ZOOKEEPERS, Bench.pipelines),
+    "requests": Part(ZOOKEEPERS, bench_requests.plain),
+    "interfaces": Part(ZOOKEEPERS, bench_requests.protected),
+    "commands": Part((OURS, JAVA), bench_commands.measure),
+    "plugin": Part((OURS,), bench_plugin.measure),
+    "failover": Part(ZOOKEEPERS, Bench.failover),
+    "restart": Part(ZOOKEEPERS, Bench.catch_up),
+    "standalone": Part((*SERVERS, BEFORE), partial(Bench.throughput, count=1, name="standalone")),
+    "clickhouse": Part(ZOOKEEPERS, partial(Bench.clickhouse, count=1, name="ClickHouse-like")),
+    "clickhouse3": Part(ZOOKEEPERS, partial(Bench.clickhouse, count=3, name="3 members, ClickHouse-like")),
+    "keepermap": Part(ZOOKEEPERS, pass_by_pass(Bench.keeper_map)),
+    "start": Part(ZOOKEEPERS, pass_by_pass(Bench.restarts)),
+    "proxy": Part((OURS,), pass_by_pass(Bench.proxy)),
+}
 
 
 def parse() -> argparse.Namespace:
@@ -53,10 +93,12 @@ def parse() -> argparse.Namespace:
 def measure(part: str, arguments: argparse.Namespace, builds: Builds, etcd: Load | None) -> Measurement:
     """If the part fails, the result has the error, so that the other parts still run."""
     failure, began = "", time.monotonic()
+    servers = [server for server in arguments.servers if server in PARTS[part].servers]
+    print(f"{part}: {', '.join(servers)}", flush=True)
     with scratch() as root:
         bench = Bench(arguments, root, builds, etcd)
         try:
-            bench.run(part)
+            PARTS[part].measure(bench, servers)
         except Exception as error:
             traceback.print_exc()
             failure = repr(error)
@@ -117,8 +159,6 @@ def main() -> None:
     builds, etcd = Builds(arguments.before, arguments.programs), None
     if ETCD in arguments.servers and "standalone" in arguments.only and not (etcd := etcd_load()):
         sys.exit("etcd or Go is missing. To get both, run: tests/harness/setup.sh cluster")
-    # It replaces the options of the tests, which limit the heap and the compilers.
-    os.environ["ZKE_JVM_OPTS"] = JVM
     # Without a handler, the servers would outlive the script.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(128 + signal.SIGTERM))
     measurements = {}

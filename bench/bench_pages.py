@@ -28,7 +28,7 @@ HEADLINES = {
     "a restarted follower serves, s": "restart of a member with 2 million znodes, s",
 }
 # The file has further figures of each load, such as its processor time.
-SHOWN = (RATE, ": p99 ms", ", MiB", ", ms", ", s")
+SHOWN = (RATE, ": p99 ms", ", MiB", ", µs", ", ms", ", s")
 UNMEASURED = "These figures are not measured yet. `make bench` writes them."
 
 
@@ -80,7 +80,7 @@ def part_block(measurement: Measurement, first: Measurement) -> str:
 
 def readme_block(results: dict[str, Measurement], has_chart: bool) -> str:
     # The README does not explain the floor.
-    figures = Figures({row: {name: cells[name] for name in (OURS, JAVA)} for measurement in results.values() for row, cells in measurement.rows.items()})
+    figures = Figures({row: {name: cells[name] for name in (OURS, JAVA) if name in cells} for measurement in results.values() for row, cells in measurement.rows.items()})
     paragraphs = [f"![Operations a second of three members: ZkEnsemble and the Java server]({CHART})"] if has_chart else []
     if labels := {row: label for row, label in HEADLINES.items() if row in figures.rows}:
         measurements = [one for one in results.values() if labels.keys() & one.rows.keys()]

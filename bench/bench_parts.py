@@ -2,6 +2,7 @@
 
 import argparse
 import contextlib
+import os
 import re
 import shutil
 import statistics
@@ -12,7 +13,7 @@ from functools import partial
 from pathlib import Path
 
 from bench_figures import RATE, Figures
-from bench_servers import BEFORE, ETCD, FLOOR, LOAD, NETTY, SHAPE, Builds, Other, etcd, floors
+from bench_servers import BEFORE, ETCD, FLOORS, LOAD, NETTY, Builds, Other, etcd, floors
 from zkharness import java
 from zkharness.certificates import Authority
 from zkharness.chdb import Chdb
@@ -56,24 +57,13 @@ PIPELINES: list[Requests] = [
     ("set and multiRead in turn", {"op": "turns", "kinds": "set,multi-read"}, 1, 100),
     ("ClickHouse's inserts", {"op": "clickhouse"}, 3, 100),
 ]
-SINGLE_KINDS = ("get", "get-watch", "exists", "get-acl", "short-list", "list", "multi-read", "sync", "set", "create,delete", "multi", "lock")
-SINGLE_REQUESTS: list[Requests] = [*((kinds, {"op": "turns", "kinds": kinds}, 1, 1) for kinds in SINGLE_KINDS), ("open and close a session", {"op": "sessions"}, 1, 1)]
 THROUGH_PROXY = [("get", 100, 1, 1), ("set", 100, 1, 1), ("get", 100, 16, 32), ("set", 100, 16, 32), ("set", 1_000_000, 90, 1)]
-FLOORS = (FLOOR, SHAPE)
 SERVERS = (*FLOORS, OURS, JAVA, NETTY, ETCD)
 JVMS = (JAVA, NETTY)
 WITH_NETTY = {"serverCnxnFactory": "org.apache.zookeeper.server.NettyServerCnxnFactory"}
 # The tree of the part `restart`, and the time for which a member misses writes.
 LARGE_TREE, AWAY_S = 2_000_000, 10
 ZOOKEEPERS = (OURS, BEFORE, JAVA)
-# The servers that each part can measure.
-PARTS = {
-    "ensemble": (*FLOORS, *ZOOKEEPERS, NETTY),
-    "failover": ZOOKEEPERS,
-    "standalone": (*SERVERS, BEFORE),
-    **dict.fromkeys(("tls", "pipelines", "requests", "restart", "clickhouse", "clickhouse3", "keepermap", "start"), ZOOKEEPERS),
-    "proxy": (OURS,),
-}
 CPU = ": server CPU s per 1,000 ops"
 
 
@@ -131,32 +121,11 @@ class Bench:
         self.etcd = etcd
         self.figures = Figures()
         self.settings: dict[str, object] = dict(SETTINGS)
+        # Settings that the Java server takes only as properties of its JVM.
+        self.properties: dict[str, object] = {}
         self.other_cores: list[float] = []
         # Signs the certificates if the part uses TLS.
         self.authority: Authority | None = None
-
-    def run(self, part: str) -> None:
-        servers = [server for server in self.arguments.servers if server in PARTS[part]]
-        print(f"{part}: {', '.join(servers)}", flush=True)
-        if part == "ensemble":
-            self.throughput(servers, 3, "3 members")
-        elif part == "tls":
-            self.authority = Authority(self.empty_directory("keys"))
-            self.throughput(servers, 3, "3 members with TLS")
-        elif part.startswith("clickhouse"):
-            self.clickhouse(servers, *((1, "ClickHouse-like") if part == "clickhouse" else (3, "3 members, ClickHouse-like")))
-        elif part in ("pipelines", "requests"):
-            self.requests(servers, PIPELINES if part == "pipelines" else SINGLE_REQUESTS)
-        elif part == "standalone":
-            self.throughput(servers, 1, "standalone")
-        elif part == "failover":
-            self.failover(servers)
-        elif part == "restart":
-            self.catch_up(servers)
-        else:
-            one_pass = {"keepermap": self.keeper_map, "start": self.restarts, "proxy": self.proxy}[part]
-            for server in self.turns(servers):
-                one_pass(server)
 
     def turns(self, servers: list[str]) -> list[str]:
         """The servers alternate, so that a slow minute of the machine affects all of them."""
@@ -177,6 +146,9 @@ class Bench:
     def start(self, server: str, members: list[Member]) -> float:
         """Starts all and returns the milliseconds until the last of them served."""
         self.builds.use(server)
+        flags = " ".join(f"-D{key}={value}" for key, value in self.properties.items())
+        # The first variable replaces the options of the tests, which limit the heap and the compilers.
+        os.environ |= {"ZKE_JVM_OPTS": f"{JVM} {flags}", "SERVER_JVMFLAGS": flags}
         began = time.monotonic()
         for member in members:
             member.launch()
@@ -196,7 +168,7 @@ class Bench:
         """Starts the members, and returns the ports for the load."""
         return self.start_with_tls(server, self.fresh(server, count), self.authority) if self.authority else self.started(server, count)
 
-    def start_with_tls(self, server: str, members: list[Member], authority: Authority) -> Sequence[Target]:
+    def start_with_tls(self, server: str, members: list[Member], authority: Authority) -> Sequence[Other]:
         own = authority.issue(server)
         settings = {"sslQuorum": "true", "ssl.clientAuth": "none"} | WITH_NETTY
         for prefix in ("ssl", "ssl.quorum"):
@@ -260,6 +232,10 @@ class Bench:
         self.drive(server, targets, SINGLE_WRITES, 0, count=COUNTED_WRITES)
         slept = sum(count - before.get(thread, 0) for thread, count in sleeps(targets).items())
         self.figures.add(f"{name}: sleeps of threads for a single write", server, slept / COUNTED_WRITES)
+
+    def throughput_with_tls(self, servers: list[str]) -> None:
+        self.authority = Authority(self.empty_directory("keys"))
+        self.throughput(servers, 3, "3 members with TLS")
 
     def failover(self, servers: list[str]) -> None:
         """In each pass, the leader is killed once and stopped once."""
@@ -339,7 +315,7 @@ class Bench:
         for server in self.turns(servers) if rate else ():
             self.note(f"{name}, {rate:,} a second", server, load(server, 226, 16, {"rate": rate}, self.secs, self.secs / 5))
 
-    def requests(self, servers: list[str], rows: list[Requests]) -> None:
+    def pipelines(self, servers: list[str]) -> None:
         """Three members have a ClickHouse-like tree."""
         nodes = self.arguments.znodes
         running = {server: in_turn(self.started(server, 3)) for server in servers}
@@ -351,7 +327,7 @@ class Bench:
             pids = ",".join(str(member.pid) for member in running[server])
             return LOAD.start("run", running[server][:1], **options, sessions=sessions, depth=depth, tree=nodes, secs=secs, warm=lead_in, pids=pids).finish()
 
-        for row in rows:
+        for row in PIPELINES:
             for server in servers:
                 self.warm_up(server, partial(load, server, row))
             for server in self.turns(servers):

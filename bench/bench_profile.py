@@ -47,6 +47,9 @@ def run_clickhouse(members: list[Member]) -> None:
     faultless(LOAD.run(members, 3, "clickhouse", 64, 1, warm=0, tree=ZNODES, watches=20_000, locks=5_000, auth="user:password"), "ClickHouse")
     faultless(LOAD.run(members, 1, "clickhouse", 3, 100, warm=0, tree=ZNODES), "ClickHouse, pipelined")
     faultless(LOAD.run(members, 1, "turns", 1, 100, warm=0, tree=ZNODES, kinds="set,get,set,get-watch,set,multi-read"), "reads between writes")
+    faultless(LOAD.run(members, 1, "turns", 1, 100, warm=0, tree=ZNODES, kinds="multi,short-list"), "lists between multis")
+    faultless(LOAD.run(members, 1, "turns", 1, 1, warm=0, tree=ZNODES, kinds="exists,get-acl,sync,lock,create,delete,list"), "single requests")
+    faultless(LOAD.run(members, 0.5, "sessions", 1, warm=0), "sessions")
     faultless(LOAD.run(members, 1, "clickhouse", 200, 16, warm=0, tree=ZNODES, rate=3_000), "ClickHouse, paced")
     faultless(LOAD.run(members, 0.5, "get", 16, 32, warm=0, tree=ZNODES), "gets in a large tree")
 
@@ -91,10 +94,10 @@ def main() -> None:
     profdata = parser.parse_args().profdata
     # Another folder keeps the instrumented programs away from a package.
     output, counts = TARGET / "instrumented", TARGET / "instrumented" / "counts"
-    environment = os.environ | {"PROFILE_GENERATE": str(counts), "CARGO_PROFILE_RELEASE_DEBUG": "false"}
+    environment = os.environ | {"PROFILE_GENERATE": str(counts)}
     subprocess.run([CARGO, "build", "--release", "--locked", f"--target-dir={output}", "-pzk-server", "-pzk-load"], cwd=CARGO.parent, env=environment, check=True)
     with scratch() as root:
-        # Build scripts have written to `counts`. The pattern gives each program a file of its own, and its processes add to that.
+        # The pattern gives each program a file of its own, and its processes add to that.
         os.environ["LLVM_PROFILE_FILE"] = str(root / "counts" / "%m.profraw")
         train(Bench(argparse.Namespace(secs=1), root, Builds(None, output / "release"), None))
         subprocess.run([profdata, "merge", "--sparse", f"--output={PROFILE}", root / "counts"], check=True)

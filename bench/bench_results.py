@@ -15,7 +15,9 @@ from zkharness.places import REPO, VERSIONS
 from zkharness.servers import JAVA, OURS
 
 FILE = "bench/bench_results.json"
-PUBLISHED = ("ensemble", "tls", "pipelines", "failover", "restart")
+PUBLISHED = ("ensemble", "tls", "pipelines", "requests", "commands", "failover", "restart")
+# Some rows of these parts have no counterpart in the Java distribution.
+PARTLY_COMPARED = ("commands",)
 # In shorter passes, the same Java server has shown little more than half of its rate.
 SECS_MIN = 10
 # Fewer passes have no median that ignores an outlier.
@@ -76,7 +78,9 @@ def setting(jvm_options: str) -> Setting:
 def refusals(part: str, measurement: Measurement) -> list[str]:
     """The reasons not to publish the measurement."""
     rows = measurement.rows.values()
-    complete = bool(rows) and all(len(cells.get(server, [])) == measurement.passes for cells in rows for server in (OURS, JAVA))
+    compared = [cells for cells in rows if JAVA in cells or part not in PARTLY_COMPARED]
+    passes = [cells.get(OURS, []) for cells in rows] + [cells.get(JAVA, []) for cells in compared]
+    complete = bool(compared) and all(len(values) == measurement.passes for values in passes)
     reasons = {
         "The pages have no table for this part.": part not in PUBLISHED,
         f"A pass took {measurement.secs:g} s. It must take at least {SECS_MIN} s.": measurement.secs < SECS_MIN,

@@ -17,6 +17,7 @@ from zkharness.servers import OURS, end_all, listens, wait_until
 
 # The shape is a floor that syncs on a second thread, as our server does.
 FLOOR, SHAPE, BEFORE, ETCD = "floor", "shape", "before", "etcd"
+FLOORS = (FLOOR, SHAPE)
 # The Java server with Netty in place of its default for connections.
 NETTY = "netty"
 TARGET = Path(os.environ.get("CARGO_TARGET_DIR", REPO / "target")).absolute()
@@ -47,7 +48,7 @@ class Builds:
                 raise SystemExit(f"--programs {programs}: give a directory with zk-server and zk-load")
             LOAD.binary = str(programs.absolute() / "zk-load")
         else:
-            subprocess.run([CARGO, "build", "--release", "--locked", "-pzk-load", *([] if given else ["-pzk-server"])], cwd=REPO, check=True)
+            subprocess.run([CARGO, "build", "--release", "--locked", "-pzk-load", *([] if given else ["-pzk-server", "-pzk-cli", "-pzk-operator"])], cwd=REPO, check=True)
         # A program does not say which profile built it, so only the build above counts as a release build.
         self.release = not given
         self.paths = ({BEFORE: before} if before else {}) | {OURS: Path(given or TARGET / "release" / "zk-server")}

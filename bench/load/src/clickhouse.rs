@@ -4,7 +4,7 @@
 //! the node already has, so that each get can check the length.
 
 use crate::rng::{Rng, scatter};
-use crate::shape::{self, BLOCKS, CHILDREN, PARTS, REPLICAS, Shape};
+use crate::shape::{self, BLOCKS, CHILDREN, PARTS, QUEUE, QUEUED, REPLICAS, Shape};
 use crate::wire::{self, Change, Expect, op};
 use clap::ValueEnum;
 use std::ops::Range;
@@ -21,6 +21,8 @@ pub(crate) enum Kind {
     ListWatch,
     /// Lists two children.
     ShortList,
+    /// Lists a tenth of the tree.
+    LongList,
     Exists,
     GetAcl,
     MultiRead,
@@ -104,6 +106,10 @@ impl Workload {
                 let table = self.rng.below(shape::tables(self.nodes));
                 wire::read(out, xid, op::GET_CHILDREN, self.shape.parent(table, REPLICAS), false);
                 return Expect::Children(PARTS.len() as i32);
+            }
+            Kind::LongList => {
+                wire::read(out, xid, op::GET_CHILDREN, self.shape.parent(0, QUEUE), false);
+                return Expect::Children((shape::tables(self.nodes) * QUEUED) as i32);
             }
             Kind::MultiRead => {
                 wire::multi_read(out, xid, |out| {

@@ -16,6 +16,7 @@ mod probe;
 mod process;
 mod rng;
 mod run;
+mod sasl;
 mod session;
 mod shape;
 mod tally;
@@ -35,6 +36,9 @@ struct Cli {
     /// Connect with TLS, and trust the certificate in this PEM file.
     #[arg(long, global = true, value_name = "FILE")]
     tls_ca: Option<PathBuf>,
+    /// Each session logs in with SASL's DIGEST-MD5.
+    #[arg(long, global = true, value_name = "USER:PASSWORD")]
+    sasl: Option<String>,
 }
 
 #[derive(Subcommand)]
@@ -45,13 +49,14 @@ enum Mode {
     Probe(probe::Options),
     /// Create a tree like that of ClickHouse.
     Fill(fill::Options),
-    /// Serve gets, sets and creates with the least possible work, until a signal ends the process.
+    /// Serve requests with the least possible work, until a signal ends the process.
     Floor(floor::Options),
 }
 
 fn main() -> Result<()> {
-    let Cli { mode, tls_ca } = Cli::parse();
+    let Cli { mode, tls_ca, sasl } = Cli::parse();
     tls_ca.as_deref().map_or(Ok(()), tls::trust)?;
+    sasl.as_deref().map_or(Ok(()), sasl::use_login)?;
     let line = match mode {
         Mode::Run(options) => {
             only_loopback(&options.servers)?;

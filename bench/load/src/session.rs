@@ -1,5 +1,6 @@
 //! One session over a blocking connection: used to prepare nodes, to hand a connected socket to the event loop, and by the probe.
 
+use crate::sasl;
 use crate::tls::Channel;
 use crate::wire::{self, FRAME_MAX};
 use anyhow::{Context, Result, bail};
@@ -65,7 +66,11 @@ impl Session {
         }
         let identity = Identity { id, password: password.to_vec(), last_zxid: from.last_zxid };
         let timeout = Duration::from_millis(wire::int_at(&body, 4).unwrap_or(0).max(1) as u64);
-        Ok(Connected::Session(Self { stream, identity, timeout, xid: 0 }))
+        let mut session = Self { stream, identity, timeout, xid: 0 };
+        sasl::log_in(|token| {
+            session.buffer_of(|out| wire::sasl(out, 0, token))?.context("the server refused --sasl")
+        })?;
+        Ok(Connected::Session(session))
     }
 
     /// A new session, of 30 s.
@@ -113,10 +118,15 @@ impl Session {
 
     /// Whether the node at `path` has exactly this data.
     pub(crate) fn has(&mut self, path: &str, data: &[u8]) -> Result<bool> {
+        Ok(self.buffer_of(|out| wire::get_data(out, 1, path))?.as_deref() == Some(data))
+    }
+
+    /// Sends one request, and returns the buffer with which its reply begins. A failed request has none.
+    fn buffer_of(&mut self, build: impl FnOnce(&mut Vec<u8>)) -> Result<Option<Vec<u8>>> {
         let mut out = Vec::new();
-        wire::get_data(&mut out, 1, path);
+        build(&mut out);
         self.stream.write_all(&out)?;
-        Ok(wire::buffer_at(&read_frame(&mut self.stream)?, wire::REPLY_LEN) == Some(data))
+        Ok(wire::buffer_at(&read_frame(&mut self.stream)?, wire::REPLY_LEN).map(<[u8]>::to_vec))
     }
 
     /// Ends the session at the server; how that goes is of no interest, since a session left over expires.

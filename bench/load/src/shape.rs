@@ -25,11 +25,11 @@ pub(crate) const REPLICAS: &str = "/01/replicas";
 pub(crate) const BLOCKS: &str = "/01/blocks";
 pub(crate) const PARTS: [&str; 2] =
     ["/01/replicas/clickhouse-01-01/parts", "/01/replicas/clickhouse-01-02/parts"];
-const QUEUE: &str = "/01/replicas/clickhouse-01-01/queue";
+pub(crate) const QUEUE: &str = "/01/replicas/clickhouse-01-01/queue";
 /// Children of `blocks` and of each `parts`.
 pub(crate) const CHILDREN: u64 = 1000;
 /// Children that each table adds to the one large parent.
-const QUEUED: u64 = 334;
+pub(crate) const QUEUED: u64 = 334;
 const TABLE_NODES: u64 = PARENTS.len() as u64 + 3 * CHILDREN + QUEUED;
 /// The smallest tree that has a whole table.
 pub(crate) const NODES_MIN: u64 = ROOTS.len() as u64 + TABLE_NODES;

@@ -14,6 +14,7 @@ pub(crate) mod op {
     pub(crate) const MULTI: i32 = 14;
     pub(crate) const MULTI_READ: i32 = 22;
     pub(crate) const AUTH: i32 = 100;
+    pub(crate) const SASL: i32 = 102;
     pub(crate) const CLOSE_SESSION: i32 = -11;
     /// In a multi: the end, or a failed operation.
     pub(crate) const NONE: i32 = -1;
@@ -200,6 +201,10 @@ pub(crate) fn set_data(out: &mut Vec<u8>, xid: i32, path: &str, data: &[u8]) {
 
 pub(crate) fn create(out: &mut Vec<u8>, xid: i32, path: &str, data: &[u8]) {
     Change::Create(path, data).alone(out, xid);
+}
+
+pub(crate) fn sasl(out: &mut Vec<u8>, xid: i32, token: &[u8]) {
+    request(out, xid, op::SASL, |b| put_buffer(b, token));
 }
 
 pub(crate) fn ping(out: &mut Vec<u8>) {

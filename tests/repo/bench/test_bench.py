@@ -12,7 +12,7 @@ import pytest
 from bench_chart import PANELS
 from bench_figures import RATE, Figures, Rows, is_tie
 from bench_pages import BENCHMARKS, CHART, HEADLINES, README, UNMEASURED
-from bench_results import FILE, Measurement, Setting
+from bench_results import FILE, PUBLISHED, Measurement, Setting
 from zkharness.places import REPO
 
 from bench import publish
@@ -95,6 +95,7 @@ def test_more_is_better_only_for_a_rate(row: str, ours: list[float], java: list[
         ("ensemble", {"rows": {WRITES: CLEAR | {"java": [1, 1]}}}, "all passes"),
         ("ensemble", {"rows": {WRITES: CLEAR | {"before": [1, 1, 1]}}}, "--before"),
         ("ensemble", {"other_cores": 0.5}, "Other work"),
+        ("commands", {"rows": {WRITES: {"ours": [3, 3, 3]}}}, "all passes"),
         ("proxy", {}, "no table"),
     ],
 )
@@ -116,7 +117,7 @@ def test_a_part_replaces_its_own_table_and_keeps_the_others(root: Path) -> None:
     assert "nine Java clients, ms | 1,000 (950 to 1,100) | 3,000 (2,900 to 3,100) |\n" in readme
     assert "2 cores (Model 1, 8 GiB)" in readme
     assert "7,777" not in readme + benchmarks
-    assert benchmarks.count(UNMEASURED) == 3
+    assert benchmarks.count(UNMEASURED) == len(PUBLISHED) - 2
     assert all(fact in benchmarks for fact in ("Java 3.9.0", "2001-02-03", "abc1234", "3 alternating passes of 10 s", "2 cores (Model 1, 8 GiB)", "openjdk 17"))
     # The text outside the markers is as it was.
     bench_results.save(root, {})

@@ -6,6 +6,7 @@ use crate::wire::{self, op};
 use std::collections::VecDeque;
 
 pub(super) const UNIMPLEMENTED: i32 = -6;
+const LOGGED: [i32; 5] = [op::CREATE, op::SET_DATA, op::DELETE, op::MULTI, op::CLOSE_SESSION];
 
 pub(super) struct Client {
     pub(super) link: Link,
@@ -20,7 +21,7 @@ pub(super) struct Client {
 
 pub(super) struct Answers {
     pub(super) data: Vec<u8>,
-    /// The writes of this member's clients so far.
+    /// The writes and syncs of this member's clients so far.
     pub(super) writes: u64,
 }
 
@@ -40,18 +41,26 @@ impl Client {
         while let Some(length) = wire::whole_frame(&link.input[at..]) {
             let request = &link.input[at + 4..][..length];
             at += 4 + length;
-            if !std::mem::replace(has_session, true) {
-                wire::connected(&mut link.out, 30_000, 1);
-                continue;
+            let opens_session = !std::mem::replace(has_session, true);
+            let op = wire::int_at(request, 4).unwrap_or(op::NONE);
+            let is_logged = opens_session || LOGGED.contains(&op);
+            if is_logged {
+                quorum.submit(request);
+            } else if op == op::SYNC {
+                quorum.sync();
             }
-            if matches!(wire::int_at(request, 4), Some(op::SET_DATA | op::CREATE)) {
+            if is_logged || op == op::SYNC {
                 answers.writes += 1;
                 writes.push_back((answers.writes, 0));
-                quorum.submit(request);
             }
+
             let before = held.len();
-            link.open &=
-                answers.answer(request, if writes.is_empty() { &mut link.out } else { held }).is_some();
+            let out = if writes.is_empty() { &mut link.out } else { &mut *held };
+            if opens_session {
+                wire::connected(out, 30_000, 1);
+            } else if answers.answer(request, out).is_none() {
+                link.open = false;
+            }
             if let Some((_, bytes)) = writes.back_mut() {
                 *bytes += held.len() - before;
             }
@@ -74,9 +83,11 @@ impl Answers {
         let (xid, op) = (wire::int_at(request, 0)?, wire::int_at(request, 4)?);
         let (error, buffer, has_stat) = match op {
             op::GET_DATA => (0, Some(&self.data[..]), true),
-            op::SET_DATA => (0, None, true),
-            op::CREATE => (0, Some(wire::buffer_at(request, 8)?), false),
-            op::PING | op::CLOSE_SESSION => (0, None, false),
+            op::SET_DATA | op::EXISTS => (0, None, true),
+            op::CREATE | op::SYNC => (0, Some(wire::buffer_at(request, 8)?), false),
+            // The reply has no results.
+            op::MULTI => (0, Some(&[][..]), false),
+            op::DELETE | op::PING | op::CLOSE_SESSION => (0, None, false),
             _ => (UNIMPLEMENTED, None, false),
         };
         wire::frame(out, |b| {

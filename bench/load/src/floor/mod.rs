@@ -228,20 +228,20 @@ mod tests {
                 [wire::create, wire::set_data][i % 2](out, xid, "/a", &data)
             };
             assert_eq!(session.call_many(2, write).unwrap(), [0, 0]);
-            assert_eq!(session.identity.last_zxid, 2);
+            assert_eq!(session.identity.last_zxid, 3);
 
-            let mut expected: Vec<u8> = Vec::new();
-            for i in 0..2 {
-                let mut request = Vec::new();
-                write(&mut request, i as i32 + 1, i);
-                expected.extend(request[4..].iter().chain(&[0; RECORD_EXTRA]));
-            }
+            let mut requests = vec![Vec::new(); 3];
+            wire::connect(&mut requests[0], 30_000, 0, &[0; wire::PASSWORD_LEN], 0);
+            (0..2).for_each(|i| write(&mut requests[i + 1], i as i32 + 1, i));
+            let records = requests.iter().flat_map(|request| request[4..].iter().chain(&[0; RECORD_EXTRA]));
+            let expected: Vec<u8> = records.copied().collect();
             for member in 0..=followers.min(1) {
                 let mut logged = vec![0; expected.len()];
                 fs::File::open(log(member)).unwrap().read_exact(&mut logged).unwrap();
                 assert!(logged == expected);
             }
-            assert_eq!(session.call(|out, xid| wire::multi(out, xid, |_| ())).unwrap(), UNIMPLEMENTED);
+            assert_eq!(session.call(|out, xid| wire::of_path(out, xid, wire::op::SYNC, "/")).unwrap(), 0);
+            assert_eq!(session.call(|out, xid| wire::multi_read(out, xid, |_| ())).unwrap(), UNIMPLEMENTED);
         }
     }
 }

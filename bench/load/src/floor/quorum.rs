@@ -14,6 +14,8 @@ const PROPOSED: u8 = 1;
 const RETURNED: u8 = 2;
 const ACKNOWLEDGED: u8 = 3;
 const COMMITTED: u8 = 4;
+/// A follower's sync, and the leader's answer.
+const SYNC: u8 = 5;
 
 fn send(link: &mut Link, kind: u8, parts: [&[u8]; 2]) {
     wire::frame(&mut link.out, |packet| {
@@ -50,6 +52,14 @@ impl Quorum {
         self.own.push_back(self.last);
     }
 
+    /// Takes a sync of an own client.
+    pub(super) fn sync(&mut self) {
+        if self.follows {
+            return send(&mut self.peers[0], SYNC, [&[], &[]]);
+        }
+        self.own.push_back(self.last);
+    }
+
     fn propose(&mut self, request: &[u8], origin: Option<usize>) {
         for (peer, link) in self.peers.iter_mut().enumerate() {
             send(link, if origin == Some(peer) { RETURNED } else { PROPOSED }, [request, &[0; RECORD_EXTRA]]);
@@ -70,6 +80,8 @@ impl Quorum {
                     self.last += 1;
                     self.own.extend((*kind == RETURNED).then_some(self.last));
                 }
+                [SYNC] if self.follows => self.own.push_back(self.last),
+                [SYNC] => send(&mut self.peers[peer], SYNC, [&[], &[]]),
                 packet => {
                     let number = packet.last_chunk().map_or(0, |number| u64::from_be_bytes(*number));
                     self.confirmed = self.confirmed.max(number);
