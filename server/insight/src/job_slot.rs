@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
-use serde_json::{Value, json};
 use zk_member_api::insight::{PastAsked, Reply, Unanswered};
 
+use crate::answer::Answer;
 use crate::subtree::PastSubtree;
 
 /// How long a question waits for its job.
@@ -19,7 +19,7 @@ const PAGES_TIMEOUT: Duration = Duration::from_secs(30);
 /// The result of a job.
 #[derive(Debug)]
 pub enum JobOutput {
-    Answer(Value),
+    Answer(Answer),
     /// The caller goes on with the pages.
     Pages(Box<PastSubtree>),
 }
@@ -30,7 +30,7 @@ impl JobOutput {
         if asked.deep {
             Self::Pages(Box::new(past_subtree))
         } else {
-            Self::Answer(json!(past_subtree.past()))
+            Self::Answer(Answer::of(&past_subtree.past()))
         }
     }
 }
@@ -40,7 +40,7 @@ struct Job {
     ticket: u64,
     asked: Instant,
     /// [`Unanswered::Working`] until the end.
-    reply: Reply<Value>,
+    reply: Reply<Answer>,
     pages: Option<Arc<PastSubtree>>,
     /// The caller has all.
     delivered: bool,
@@ -63,7 +63,7 @@ impl JobSlot {
         self: &Arc<Self>,
         ticket: u64,
         work: impl FnOnce(&dyn Fn(String) -> Result<(), String>) -> Reply<JobOutput> + Send + 'static,
-    ) -> Reply<Value> {
+    ) -> Reply<Answer> {
         let mut present = self.job.lock();
         let is_other = |job: &mut Option<Job>| job.as_ref().is_some_and(|job| job.ticket != ticket);
         self.changed.wait_while_for(&mut present, is_other, WAIT);
@@ -93,7 +93,7 @@ impl JobSlot {
     ///
     /// # Errors
     /// The job has ended.
-    pub fn page(&self, ticket: u64, after: Option<&str>) -> Reply<Value> {
+    pub fn page(&self, ticket: u64, after: Option<&str>) -> Reply<Answer> {
         let past_subtree =
             self.job.lock().as_ref().filter(|job| job.ticket == ticket).and_then(|job| job.pages.clone());
         let gone =
@@ -103,7 +103,7 @@ impl JobSlot {
             (job.asked, job.delivered) = (Instant::now(), page.more_after.is_none());
         }
         self.changed.notify_all();
-        Ok(json!(page))
+        Ok(Answer::of(&page))
     }
 
     fn run(&self, work: impl FnOnce(&dyn Fn(String) -> Result<(), String>) -> Reply<JobOutput>) {
@@ -118,7 +118,7 @@ impl JobSlot {
             Ok(JobOutput::Answer(value)) => (Ok(value), None),
             Ok(JobOutput::Pages(past_subtree)) => {
                 let past = past_subtree.past();
-                (Ok(json!(past)), past.node.map(|_| Arc::from(past_subtree)))
+                (Ok(Answer::of(&past)), past.node.map(|_| Arc::from(past_subtree)))
             }
             Err(why) => (Err(why), None),
         };
@@ -154,7 +154,7 @@ mod tests {
         job_slot: &Arc<JobSlot>,
         ticket: u64,
         found: impl Fn() -> JobOutput + Copy + Send + 'static,
-    ) -> Reply<Value> {
+    ) -> Reply<Answer> {
         let mut replies = (0..50).map(|_| job_slot.ask(ticket, move |_| Ok(found())));
         replies.find(|reply| !matches!(reply, Err(Unanswered::Working(_)))).unwrap()
     }
@@ -166,9 +166,9 @@ mod tests {
         assert!(matches!(first, Err(Unanswered::Working(_))));
         let second = job_slot.ask(2, |_| panic!("the job slot is taken"));
         assert!(matches!(second, Err(Unanswered::Working(why)) if why.contains("another user")));
-        release.send(json!(1)).unwrap();
-        assert_eq!(finish(&job_slot, 1, || panic!("the job runs already")), Ok(json!(1)));
-        assert_eq!(finish(&job_slot, 2, || JobOutput::Answer(json!(2))), Ok(json!(2)));
+        release.send(Answer::of(&1)).unwrap();
+        assert_eq!(finish(&job_slot, 1, || panic!("the job runs already")), Ok(Answer::of(&1)));
+        assert_eq!(finish(&job_slot, 2, || JobOutput::Answer(Answer::of(&2))), Ok(Answer::of(&2)));
     }
 
     #[test]
@@ -178,12 +178,12 @@ mod tests {
         let _ = job_slot.ask(1, move |report| {
             released.recv().unwrap();
             tell.send(report("half".to_owned())).unwrap();
-            Ok(JobOutput::Answer(json!(1)))
+            Ok(JobOutput::Answer(Answer::of(&1)))
         });
         job_slot.job.lock().as_mut().unwrap().asked -= MAX_WAIT;
         release.send(()).unwrap();
         assert!(told.recv().unwrap().is_err());
-        assert_eq!(finish(&job_slot, 2, || JobOutput::Answer(json!(2))), Ok(json!(2)));
+        assert_eq!(finish(&job_slot, 2, || JobOutput::Answer(Answer::of(&2))), Ok(Answer::of(&2)));
     }
 
     #[test]
@@ -197,8 +197,9 @@ mod tests {
         let job_slot = Arc::<JobSlot>::default();
         assert!(finish(&job_slot, 1, root).is_ok());
         assert!(matches!(job_slot.page(2, None), Err(Unanswered::NotHere(_))));
-        assert_eq!(job_slot.page(1, None).unwrap()["nodes"][0]["path"], "/");
-        assert_eq!(finish(&job_slot, 2, || JobOutput::Answer(json!(2))), Ok(json!(2)));
+        let page = serde_json::to_value(job_slot.page(1, None).unwrap()).unwrap();
+        assert_eq!(page["nodes"][0]["path"], "/");
+        assert_eq!(finish(&job_slot, 2, || JobOutput::Answer(Answer::of(&2))), Ok(Answer::of(&2)));
         assert!(job_slot.page(1, None).is_err());
     }
 }

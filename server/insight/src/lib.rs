@@ -3,6 +3,7 @@
 //!
 //! Files are read through the `Disk` of `zk-store`. Only [`JobSlot`] has a thread and a clock.
 
+mod answer;
 mod changes;
 mod files;
 mod job_slot;
@@ -18,6 +19,7 @@ mod scan_files;
 mod sizes;
 mod subtree;
 
+pub use answer::Answer;
 pub use changes::ChangeList;
 pub use files::Files;
 pub use job_slot::{JobOutput, JobSlot};

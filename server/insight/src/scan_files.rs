@@ -90,7 +90,11 @@ struct Sorter<'a, 't, 'p> {
 
 impl SnapshotSink for Sorter<'_, '_, '_> {
     fn head(&mut self, head: SnapshotHead) {
-        self.acls = head.acls.iter().map(|(number, acl)| (*number, acl_sum(acl))).collect();
+        // Beyond the bound, the first node ends the reading.
+        if self.changed.bytes + self.builder.footprint() > self.most {
+            return;
+        }
+        self.acls.extend(head.acls.iter().map(|(number, acl)| (*number, acl_sum(acl))));
         self.acls.insert(-1, acl_sum(&[Acl::open()]));
         self.builder.head(SnapshotHead { sessions: Vec::new(), ..head });
     }

@@ -75,7 +75,10 @@ impl<'a, 'r, 'p> SubtreeLoader<'a, 'r, 'p> {
 
 impl SnapshotSink for SubtreeLoader<'_, '_, '_> {
     fn head(&mut self, head: SnapshotHead) {
-        self.builder.head(SnapshotHead { sessions: Vec::new(), ..head });
+        // Beyond the bound, the first node ends the reading.
+        if self.builder.footprint() <= self.most {
+            self.builder.head(SnapshotHead { sessions: Vec::new(), ..head });
+        }
     }
 
     fn node(&mut self, node: SnapshotNode<'_>) -> Result<(), String> {
@@ -269,8 +272,8 @@ impl PastSubtree {
                 return true;
             };
             let acl = self.tree.acl(node);
-            bytes +=
-                path.len() + node.data_len() + acl.iter().map(|entry| entry.id.text_len()).sum::<usize>();
+            let acl_bytes: usize = acl.iter().map(|entry| size_of::<AclItem>() + entry.id.text_len()).sum();
+            bytes += path.len() + node.data_len() + acl_bytes;
             let item = |entry: &Acl| AclItem {
                 scheme: entry.id.scheme.to_string(),
                 id: entry.id.id.to_string(),

@@ -21,7 +21,7 @@ pub trait SnapshotSource {
 
 /// A database under construction.
 pub trait SnapshotSink {
-    /// Called first, once.
+    /// Called first, once for each part of the head.
     fn head(&mut self, head: SnapshotHead);
     /// Called for every node in file order. An error text says what is wrong with the node (no parent, unknown ACL).
     fn node(&mut self, node: SnapshotNode<'_>) -> Result<(), String>;

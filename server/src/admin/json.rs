@@ -14,7 +14,7 @@ pub(super) type Arguments = BTreeMap<String, String>;
 pub(super) fn pretty(value: &Value) -> String {
     let mut text = Vec::new();
     match value.serialize(&mut Serializer::with_formatter(&mut text, Jackson::default())) {
-        Ok(()) => String::from_utf8_lossy(&text).into_owned(),
+        Ok(()) => String::from_utf8(text).expect("JSON is UTF-8"),
         Err(failure) => json!({ "error": failure.to_string() }).to_string(),
     }
 }

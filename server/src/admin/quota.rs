@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use zk_core::tree::{DataTree, QUOTA_NODE, StatsTrack};
 
+use crate::metrics::NAMESPACES_MAX;
+
 /// Node that holds the limits, below the path they are for.
 const LIMIT_NODE: &str = "/zookeeper_limits";
 /// Node that holds the usage.
@@ -15,7 +17,7 @@ pub(super) const EXCEEDED: &str = "quota_exceeded_error_per_namespace";
 /// Sums by the first element of the path.
 type ByNamespace = BTreeMap<String, i64>;
 
-/// The four gauge sets. Bound: one entry a top node with a quota.
+/// The four gauge sets. Bound: each has the first [`NAMESPACES_MAX`] top nodes with a quota.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(super) struct Quotas {
     count_limit: ByNamespace,
@@ -45,6 +47,9 @@ impl Quotas {
         // A client may write any text to a quota node. One that is no quota is skipped.
         let (Ok(stats), false) = (StatsTrack::parse(data), namespace.is_empty()) else { return };
         let sum = |into: &mut ByNamespace, value: i64| {
+            if into.len() == NAMESPACES_MAX && !into.contains_key(namespace) {
+                return;
+            }
             let total = into.entry(namespace.to_owned()).or_default();
             *total = total.saturating_add(value);
         };
@@ -63,14 +68,12 @@ impl Quotas {
 /// Walks the quota subtree: as many steps as there are nodes in it.
 pub(super) fn by_namespace(tree: &DataTree) -> Quotas {
     let mut quotas = Quotas::default();
-    let mut open = vec![QUOTA_NODE.to_owned()];
-    while let Some(path) = open.pop() {
-        let Some(node) = tree.node(&path) else { continue };
+    tree.walk(QUOTA_NODE, |path, node| {
         if node.num_children() == 0 {
-            quotas.add(&path, node.data());
+            quotas.add(path, node.data());
         }
-        open.extend(node.child_names().map(|name| format!("{path}/{name}")));
-    }
+        true
+    });
     quotas
 }
 
@@ -93,5 +96,15 @@ mod tests {
         assert_eq!((count_limit, bytes_limit), (Some(9), Some(12)));
         assert_eq!((count_usage, bytes_usage), (Some(1), Some(4)));
         assert_eq!(quotas.count_usage.get("other"), None);
+    }
+
+    /// Fault: with a quota for each of many top nodes, one scrape took most of the free memory.
+    #[test]
+    fn the_namespaces_are_bounded_and_the_listed_ones_stay_exact() {
+        let mut quotas = Quotas::default();
+        for user in (0..2 * NAMESPACES_MAX).chain([0]) {
+            quotas.add(&format!("/zookeeper/quota/user-{user}/zookeeper_stats"), Some(b"count=1,bytes=4"));
+        }
+        assert_eq!((quotas.count_usage.len(), quotas.count_usage["user-0"]), (NAMESPACES_MAX, 2));
     }
 }

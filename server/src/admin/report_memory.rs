@@ -8,7 +8,9 @@ use zk_core::Shared;
 /// The bytes that a report takes at its peak for one connection, and for one ephemeral node or session. They suffice for the JSON
 /// of the admin port, which takes more than the text of a four-letter word.
 const CONNECTION_BYTES: usize = 4096;
-const EPHEMERAL_BYTES: usize = 400;
+const EPHEMERAL_BYTES: usize = 300;
+/// A path stands in the report, in its JSON value, and in the text of that.
+const PATH_COPIES: usize = 3;
 
 /// The bytes of the reports that are being made or sent.
 #[derive(Debug, Default)]
@@ -46,8 +48,12 @@ fn estimate(word: &str, shared: &Shared, connections: usize) -> usize {
         "wchc" | "wchp" => shared.watches.lock().report_bytes(),
         "cons" | "stat" => CONNECTION_BYTES * connections,
         "dump" => {
-            let tree = shared.tree.read();
+            // The sum takes long, so it must not hold the lock.
+            let tree = shared.tree.read().clone();
+            let path_bytes: usize =
+                tree.ephemerals().flat_map(|(_, paths)| paths).map(|path| path.len()).sum();
             EPHEMERAL_BYTES * (tree.ephemerals_count() + tree.sessions().len() + connections)
+                + PATH_COPIES * path_bytes
         }
         _ => 0,
     }

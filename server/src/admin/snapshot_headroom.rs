@@ -16,6 +16,7 @@ use zk_jute::snapshot::{SnapshotHead, SnapshotNode};
 use zk_jute::tree_snapshot::SnapshotSink;
 
 use super::context::Admin;
+use crate::disk::loader::ParallelLoader;
 
 /// Time between two checks of the memory while the caller does not read.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -53,9 +54,10 @@ impl SnapshotHeadroom {
         }
     }
 
+    /// Blocks.
     pub(super) fn builder(&self) -> BoundedBuilder {
         BoundedBuilder {
-            builder: TreeBuilder::new(),
+            builder: ParallelLoader::new(),
             most: self.budget.beside(self.shared.tree.read().footprint()),
         }
     }
@@ -63,31 +65,39 @@ impl SnapshotHeadroom {
 
 /// Builds a tree of at most `most` counted bytes.
 pub(super) struct BoundedBuilder {
-    builder: TreeBuilder,
+    builder: ParallelLoader,
     most: usize,
 }
 
 impl BoundedBuilder {
     /// # Errors
-    /// The tree was too large.
-    pub(super) fn into_inner(self) -> Result<TreeBuilder, String> {
-        self.check().map(|()| self.builder)
+    /// The tree was too large, or a node was wrong.
+    pub(super) fn finish(self) -> Result<TreeBuilder, String> {
+        let builder = self.builder.finish()?;
+        check_size(builder.footprint(), self.most).map(|()| builder)
     }
 
     fn check(&self) -> Result<(), String> {
-        if self.builder.footprint() <= self.most {
-            return Ok(());
-        }
-        Err(format!(
-            "the snapshot needs more than the {} MiB of memory that are free for it: give this server more memory",
-            self.most >> 20
-        ))
+        check_size(self.builder.footprint(), self.most)
     }
+}
+
+fn check_size(bytes: usize, most: usize) -> Result<(), String> {
+    if bytes <= most {
+        return Ok(());
+    }
+    Err(format!(
+        "the snapshot needs more than the {} MiB of memory that are free for it: give this server more memory",
+        most >> 20
+    ))
 }
 
 impl SnapshotSink for BoundedBuilder {
     fn head(&mut self, head: SnapshotHead) {
-        self.builder.head(head);
+        // Beyond the bound, the first node ends the reading.
+        if self.check().is_ok() {
+            self.builder.head(head);
+        }
     }
 
     fn node(&mut self, node: SnapshotNode<'_>) -> Result<(), String> {

@@ -18,7 +18,7 @@ use bytes::{Buf, Bytes};
 use futures::{StreamExt, stream};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
-use tokio::sync::mpsc;
+use tokio::sync::{Semaphore, mpsc};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 use tracing::{info, warn};
@@ -44,6 +44,11 @@ const NEEDS_TOKEN: &str = "Not authorized: this command needs the token of admin
 
 /// Chunks between the database and the connection, each of 256 KiB or one node.
 const CHUNKS_MAX: usize = 4;
+
+/// The snapshots on their way out, each with its chunks and old versions of nodes. With the token, no rate limit bounds them.
+static DOWNLOADS: Semaphore = Semaphore::const_new(4);
+/// Each upload may take all free memory.
+static UPLOADS: Semaphore = Semaphore::const_new(1);
 
 /// How long the answer to `restore` waits until the server serves the restored database.
 const SERVES_AGAIN: Duration = Duration::from_secs(10);
@@ -240,6 +245,12 @@ async fn stream_out(
     caller: &Caller,
     ids: Option<Vec<Id>>,
 ) -> Result<Response, RefusedTransfer> {
+    let place = DOWNLOADS.try_acquire().map_err(|_| {
+        RefusedTransfer::new(
+            StatusCode::SERVICE_UNAVAILABLE,
+            "too many snapshots are being downloaded: try again",
+        )
+    })?;
     let tree_snapshot = Arc::new(admin.tree());
     require_acls(admin, &tree_snapshot, ids, DataTree::is_readable_by, NOT_READABLE).await?;
     let zxid = tree_snapshot.last_processed();
@@ -252,7 +263,7 @@ async fn stream_out(
     let (sender, receiver) = mpsc::channel::<Bytes>(CHUNKS_MAX);
     let (metrics, headroom) = (admin.metrics.clone(), SnapshotHeadroom::of(admin));
     spawn_blocking(move || {
-        let began = Instant::now();
+        let (_place, began) = (place, Instant::now());
         let send = |chunk: Option<Bytes>| {
             chunk.map_or(Ok(()), |chunk| headroom.send(&tree_snapshot, &sender, chunk))
         };
@@ -319,10 +330,13 @@ async fn restore(
 
 /// Reads and checks an uploaded snapshot.
 pub(super) async fn receive(admin: &Admin, caller: &Caller, body: Body) -> Result<DataTree, String> {
+    let place = UPLOADS.try_acquire().map_err(|_| "another snapshot is being uploaded: try again")?;
     let (sender, receiver) = mpsc::channel::<io::Result<Bytes>>(CHUNKS_MAX);
-    let builder = SnapshotHeadroom::of(admin).builder();
-    let reading =
-        spawn_blocking(move || read_uploaded_snapshot(Incoming { receiver, chunk: Bytes::new() }, builder));
+    let headroom = SnapshotHeadroom::of(admin);
+    let reading = spawn_blocking(move || {
+        let _place = place;
+        read_uploaded_snapshot(Incoming { receiver, chunk: Bytes::new() }, headroom.builder())
+    });
     let mut chunks = body.into_data_stream();
     while let Some(chunk) = chunks.next().await {
         caller.moved();
@@ -373,7 +387,7 @@ async fn take_in(
 
 fn read_uploaded_snapshot(from: Incoming, mut builder: BoundedBuilder) -> Result<DataTree, String> {
     let read = read_snapshot(from, Path::new("the request's body"), &mut builder);
-    let builder = builder.into_inner()?;
+    let builder = builder.finish()?;
     let tail = read.map_err(|e| e.to_string())?;
     let zxid = tail.last_processed.ok_or(
         "the snapshot has no zxid: a server before 3.9 wrote it, or one with serializeLastProcessedZxid.enabled=false",

@@ -61,6 +61,11 @@ impl ParallelLoader {
         self.builder
     }
 
+    /// The counted bytes of the tree so far. The open batches are not among them.
+    pub(crate) fn footprint(&self) -> usize {
+        self.builder.as_ref().map_or(0, TreeBuilder::footprint)
+    }
+
     fn hand_out(&mut self, batch: NodeBatch) {
         let workers = self.workers.get_or_insert_with(|| {
             let cores = thread::available_parallelism().map_or(1, NonZero::get);

@@ -11,11 +11,10 @@ use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, bail, ensure};
 use bytes::Bytes;
-use serde_json::json;
 use tokio::task::spawn_blocking;
 use zk_core::config::HostPort;
 use zk_incident::{Ensemble, Incident, Member};
-use zk_insight::{Files, JobOutput, JobProgress, JobSlot};
+use zk_insight::{Answer, Files, JobOutput, JobProgress, JobSlot};
 use zk_jute::Zxid;
 use zk_member_api::insight::{InsightJob, Question, Reply, SOCKET_WORD, Unanswered};
 use zk_store::FileDisk;
@@ -184,7 +183,7 @@ fn read(folders: &[PathBuf], job: &InsightJob, progress: &mut JobProgress<'_>) -
         .map_err(|error| Unanswered::Refused(error.to_string()))?;
     let files = Files::list(&FileDisk, folders, Zxid(i64::MAX), false)?;
     match job {
-        InsightJob::Changes(asked) => Ok(JobOutput::Answer(json!(files.changes(asked, progress)?))),
+        InsightJob::Changes(asked) => Ok(JobOutput::Answer(Answer::of(&files.changes(asked, progress)?))),
         InsightJob::Past(asked) => Ok(JobOutput::of(files.recall(asked, usize::MAX, progress)?, asked)),
         InsightJob::Sizes(_)
         | InsightJob::Locks { .. }

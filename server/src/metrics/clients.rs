@@ -40,7 +40,7 @@ impl Metrics {
             CloseReason::PeerClosed(_) => self.connection_drops.add(1),
             CloseReason::HandshakeTimeout(_) | CloseReason::Idle(_) => self.connections_expired.add(1),
             CloseReason::NotServing => self.connections_not_served.add(1),
-            CloseReason::Throttled => self.connection_rejected.add(1),
+            CloseReason::Throttled | CloseReason::NoHeadroomForSessions(_) => self.connection_rejected.add(1),
             CloseReason::LargeRequest(_) => self.large_requests_rejected.add(1),
             CloseReason::Late => self.stale_requests_dropped.add(1),
             _ => {}

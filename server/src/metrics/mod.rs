@@ -38,7 +38,7 @@ use zk_jute::Zxid;
 use crate::clock::millis;
 
 /// Top nodes with a counter of their own. The limit is needed because clients may create any number of them.
-const NAMESPACES_MAX: usize = 1000;
+pub(crate) const NAMESPACES_MAX: usize = 1000;
 
 /// zxid of the newest commit counted; [`Zxid::NONE`] before the first.
 #[derive(Debug)]

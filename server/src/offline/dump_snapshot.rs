@@ -169,7 +169,7 @@ impl Printer<'_> {
 
 impl SnapshotSink for Printer<'_> {
     fn head(&mut self, head: SnapshotHead) {
-        self.sessions = head.sessions.into_iter().map(|(id, timeout)| (id, (Some(timeout), 0))).collect();
+        self.sessions.extend(head.sessions.into_iter().map(|(id, timeout)| (id, (Some(timeout), 0))));
         for (number, list) in head.acls {
             let line = match self.as_json {
                 true => json!({ "acl": number, "list": acl_json(&list) }).to_string(),

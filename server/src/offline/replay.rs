@@ -29,7 +29,7 @@ pub(super) struct OfflineLoader {
 
 impl SnapshotSink for OfflineLoader {
     fn head(&mut self, head: SnapshotHead) {
-        self.acls = head.acls.iter().map(|(number, _)| *number).collect();
+        self.acls.extend(head.acls.iter().map(|(number, _)| *number));
         self.builder.head(head);
     }
 

@@ -86,7 +86,7 @@ pub(super) fn depth(path: &str) -> usize {
 
 impl SnapshotSink for SizedTree {
     fn head(&mut self, head: SnapshotHead) {
-        self.acls = head.acls.into_iter().collect();
+        self.acls.extend(head.acls);
         self.acls.insert(OPEN_ACL, Arc::new([Acl::open()]));
     }
 

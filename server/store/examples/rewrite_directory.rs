@@ -20,7 +20,8 @@ struct TreeSnapshot {
 
 impl SnapshotSink for TreeSnapshot {
     fn head(&mut self, head: SnapshotHead) {
-        self.head = head;
+        self.head.sessions.extend(head.sessions);
+        self.head.acls.extend(head.acls);
     }
 
     fn node(&mut self, node: SnapshotNode<'_>) -> Result<(), String> {

@@ -12,7 +12,7 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use axum::{Json, Router};
-use serde_json::{Value, json};
+use serde_json::json;
 use subtle::ConstantTimeEq as _;
 use tokio::runtime::Handle;
 use tokio::task::spawn_blocking;
@@ -20,7 +20,7 @@ use tracing::info;
 use zk_backup::ports::Clock as _;
 use zk_backup::{LogEntry, ReplayTarget, RestoreError, Time, Zxid};
 use zk_core::znode::path::validate_path;
-use zk_insight::{ChangeList, JobOutput, JobProgress, JobSlot, PastSubtree, Subtree};
+use zk_insight::{Answer, ChangeList, JobOutput, JobProgress, JobSlot, PastSubtree, Subtree};
 use zk_member_api::insight::{At, ChangesAsked, InsightJob, PATH, PastAsked, Question, Reply, Unanswered};
 
 use super::backup::Backups;
@@ -71,7 +71,7 @@ async fn over_http(State(insight): State<Arc<Insight>>, headers: HeaderMap, body
 
 impl Insight {
     /// Blocks for a moment.
-    fn answer(&self, body: &[u8]) -> Reply<Value> {
+    fn answer(&self, body: &[u8]) -> Reply<Answer> {
         let unknown =
             |error| not_here(format!("it does not understand the question, so it may be too old: {error}"));
         let (ticket, job) = match serde_json::from_slice(body).map_err(unknown)? {
@@ -110,7 +110,7 @@ async fn changes(
     });
     let has_older = read.await.map_err(not_here)?;
     progress.check()?;
-    Ok(JobOutput::Answer(json!(list.finish(has_older))))
+    Ok(JobOutput::Answer(Answer::of(&list.finish(has_older))))
 }
 
 const fn target(at: At) -> ReplayTarget {
@@ -135,7 +135,7 @@ async fn restore(backups: &Backups, uid: Option<&str>, at: Option<At>) -> Reply<
             let origin =
                 archive.origin().await.ok().flatten().and_then(|record| serde_json::from_value(record).ok());
             let tree = describe(SystemClock::start().now(), summary);
-            Ok(JobOutput::Answer(json!(Verified { uid: archive.uid().to_owned(), origin, tree })))
+            Ok(JobOutput::Answer(Answer::of(&Verified { uid: archive.uid().to_owned(), origin, tree })))
         }
         Err(refusal) if archive.uid() != task.uid => {
             Err(not_here(refusal.to_string().replace("wait for the next copy, or ", "")))

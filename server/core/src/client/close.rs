@@ -74,6 +74,10 @@ pub enum CloseReason {
     WideXids,
     #[error("the application of {0} has as many sessions at this member as spec.limits.sessions allows")]
     TooManySessions(String),
+    #[error(
+        "the ensemble has {0} sessions, which fill their share of the memory limit: make clients close their sessions, or raise the limit"
+    )]
+    NoHeadroomForSessions(usize),
     #[error("an administrator spreads the connections over the members")]
     Shed,
     #[error("closed by the server")]

@@ -95,7 +95,10 @@ impl ClientConn {
 
         let timeout_ms = self.session.timeout_ms();
         let command = match self.session.claimed() {
-            None => ClientCommand::CreateSession { timeout_ms },
+            None => {
+                self.require_headroom_for_session()?;
+                ClientCommand::CreateSession { timeout_ms }
+            }
             Some(session) => {
                 self.check_password(session, request)?;
                 ClientCommand::Reattach { session, timeout_ms }
@@ -108,6 +111,16 @@ impl ClientConn {
             // The handshake may have waited while the member got another tree.
             self.mobility = Mobility::of_proxy(self.shared.interruptions());
             self.commands.push(ClientCommand::Movable);
+        }
+        Ok(())
+    }
+
+    /// A session outlives its connection until its timeout, so `maxCnxns` does not bound the sessions.
+    fn require_headroom_for_session(&self) -> Result<(), CloseReason> {
+        let bytes_max = self.shared.memory.read().sessions;
+        let tree = self.shared.tree.read();
+        if tree.footprint() - tree.footprint_without_sessions() >= bytes_max {
+            return Err(CloseReason::NoHeadroomForSessions(tree.sessions().len()));
         }
         Ok(())
     }

@@ -14,6 +14,8 @@ pub struct MemoryBudget {
     /// Answers and events that wait for all clients.
     pub backlog: usize,
     pub watches: usize,
+    /// The sessions, which are a part of `data`. A user needs one to free memory, so a full tree does not refuse them.
+    pub sessions: usize,
     /// Applied transactions that stay in memory for a DIFF.
     pub window: usize,
     /// The last changes, for the watches of sessions that move to this member.
@@ -54,6 +56,7 @@ impl MemoryBudget {
             requests: share(32, 100),
             backlog: share(32, 256),
             watches: share(32, 1024),
+            sessions: share(16, 1024),
             window: share(64, 64),
             recent_changes: share(128, 4),
             lag: share(32, 64),

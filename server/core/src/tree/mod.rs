@@ -212,7 +212,7 @@ impl DataTree {
         self.footprint_without_sessions() + self.sessions.len() * footprint::SESSION
     }
 
-    /// The part of [`Self::footprint`] that the guard limits.
+    /// The part of [`Self::footprint`] that the guard can refuse. [`crate::config::MemoryBudget::sessions`] bounds the rest.
     pub fn footprint_without_sessions(&self) -> usize {
         self.nodes.sums().footprint + self.acls.footprint()
     }

@@ -15,7 +15,11 @@ use crate::records::{Acl, StatPersisted};
 /// `jute.maxbuffer`, because what was allowed to be written must be readable, yet bounded against garbage.
 pub const MAX_RECORD_LEN: usize = 64 << 20;
 
-/// One part of a serialized database, in stream order: one head, then nodes, then the end.
+/// The bytes of the stream after which a part of the head is handed over. The ACLs of a tree can be most of its memory, so a reader
+/// that only checks a file must not collect them.
+const HEAD_PART_BYTES: usize = 256 << 10;
+
+/// One part of a serialized database, in stream order: the head in one part or more, then nodes, then the end.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum SnapshotChunk<'a> {
     Head(SnapshotHead),
@@ -36,8 +40,7 @@ enum DecodeStage {
 
 /// A pull decoder: push a chunk, take parts until `None`, push the next.
 ///
-/// Used this way it holds at most one incomplete record (bounded by the limit) plus one chunk, and the head, which
-/// grows by what was actually received.
+/// Used this way it holds at most one incomplete record (bounded by the limit) plus one chunk, and one part of the head.
 #[derive(Debug)]
 pub struct SnapshotDecoder {
     received: Vec<u8>,
@@ -49,6 +52,8 @@ pub struct SnapshotDecoder {
     record_start: usize,
     stage: DecodeStage,
     head: SnapshotHead,
+    /// Where in the stream `head` starts.
+    head_start: usize,
     limit: usize,
 }
 
@@ -73,6 +78,7 @@ impl SnapshotDecoder {
             record_start: 0,
             stage: DecodeStage::SessionCount,
             head: SnapshotHead::default(),
+            head_start: 0,
             limit,
         }
     }
@@ -124,6 +130,10 @@ impl SnapshotDecoder {
     /// Decodes the head.
     fn step(&mut self) -> Result<Option<SnapshotChunk<'static>>, DecodeError> {
         loop {
+            if self.stage != DecodeStage::Done && self.position() - self.head_start >= HEAD_PART_BYTES {
+                return Ok(Some(self.take_head()));
+            }
+
             match self.stage {
                 DecodeStage::SessionCount => {
                     let Some(left) = self.take_count("session map")? else { return Ok(None) };
@@ -141,7 +151,7 @@ impl SnapshotDecoder {
                 }
                 DecodeStage::Acls { left: 0 } => {
                     self.stage = DecodeStage::Nodes;
-                    return Ok(Some(SnapshotChunk::Head(std::mem::take(&mut self.head))));
+                    return Ok(Some(self.take_head()));
                 }
                 DecodeStage::Acls { left } => {
                     let Some((key, list)) = self.take_acl()? else { return Ok(None) };
@@ -151,6 +161,11 @@ impl SnapshotDecoder {
                 DecodeStage::Nodes | DecodeStage::Done => return Ok(None),
             }
         }
+    }
+
+    fn take_head(&mut self) -> SnapshotChunk<'static> {
+        self.head_start = self.position();
+        SnapshotChunk::Head(std::mem::take(&mut self.head))
     }
 
     /// Cuts off the record that `walk` steps over, if all of it is there.

@@ -179,6 +179,25 @@ fn an_upstream_snapshot_is_read_in_chunks_of_any_size_and_written_back_alike() {
     assert_eq!(out, bytes);
 }
 
+/// Fault: the check of a snapshot decoded all its ACLs beside the live tree.
+#[test]
+fn a_large_head_comes_in_bounded_parts() {
+    let sessions = (0..50_000).map(|id| (SessionId(id), 30_000)).collect();
+    let head = SnapshotHead { sessions, acls: (0..50_000).map(|key| (key, acls().into())).collect() };
+    let mut bytes = Vec::new();
+    encode_head(&head, &mut bytes);
+    encode_end(&mut bytes);
+
+    let mut joined = SnapshotHead::default();
+    for chunk in chunks(&bytes, 100_000).0 {
+        let SnapshotChunk::Head(part) = chunk else { continue };
+        assert!(part.sessions.len() < 25_000 && part.acls.len() < 10_000);
+        joined.sessions.extend(part.sessions);
+        joined.acls.extend(part.acls);
+    }
+    assert!(joined == head);
+}
+
 #[test]
 fn an_upstream_snapshot_has_the_sessions_acls_and_nodes_that_were_put_in() {
     let (whole, _) = chunks(&golden("snapshot"), usize::MAX);

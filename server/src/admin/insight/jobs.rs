@@ -7,10 +7,9 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use serde_json::{Value, json};
 use zk_core::tree::DataTree;
 use zk_core::znode::path::validate_path;
-use zk_insight::{Files, JobOutput, JobProgress};
+use zk_insight::{Answer, Files, JobOutput, JobProgress};
 use zk_member_api::insight::{InsightJob, Reply, Scan, ScanAsked, Unanswered};
 use zk_store::FileDisk;
 
@@ -23,7 +22,7 @@ const WALK_MAX: Duration = Duration::from_secs(30);
 type Report<'a> = &'a dyn Fn(String) -> Result<(), String>;
 
 /// Blocks for a moment.
-pub(super) fn ask(admin: Arc<Admin>, ticket: u64, job: InsightJob) -> Reply<Value> {
+pub(super) fn ask(admin: Arc<Admin>, ticket: u64, job: InsightJob) -> Reply<Answer> {
     validate_path(job.path()).map_err(|error| Unanswered::Refused(error.to_string()))?;
     admin.job_slot.clone().ask(ticket, move |report| {
         let polite = |line| {
@@ -31,14 +30,14 @@ pub(super) fn ask(admin: Arc<Admin>, ticket: u64, job: InsightJob) -> Reply<Valu
             report(line)
         };
         match &job {
-            InsightJob::Sizes(asked) => {
-                walk(&admin, &polite, |tree, progress| Ok(json!(zk_insight::sizes(tree, asked, progress)?)))
-            }
-            InsightJob::Locks { path } => {
-                walk(&admin, &polite, |tree, progress| Ok(json!(zk_insight::locks(tree, path, progress)?)))
-            }
-            InsightJob::Changes(asked) => Ok(JobOutput::Answer(json!(
-                files(&admin)?.changes(asked, &mut JobProgress::new(&mut &polite))?
+            InsightJob::Sizes(asked) => walk(&admin, &polite, |tree, progress| {
+                Ok(Answer::of(&zk_insight::sizes(tree, asked, progress)?))
+            }),
+            InsightJob::Locks { path } => walk(&admin, &polite, |tree, progress| {
+                Ok(Answer::of(&zk_insight::locks(tree, path, progress)?))
+            }),
+            InsightJob::Changes(asked) => Ok(JobOutput::Answer(Answer::of(
+                &files(&admin)?.changes(asked, &mut JobProgress::new(&mut &polite))?,
             ))),
             InsightJob::Past(asked) => {
                 let past_subtree =
@@ -63,7 +62,9 @@ fn scan(admin: &Admin, asked: &ScanAsked, mut report: Report<'_>) -> Reply<JobOu
     let (directory, older) = match &asked.kept {
         Some(name) => kept_directory(&storage.data_dir, name)?,
         None if admin.shared.is_serving() => {
-            return walk(admin, report, |tree, progress| Ok(json!(zk_insight::scan(tree, asked, progress)?)));
+            return walk(admin, report, |tree, progress| {
+                Ok(Answer::of(&zk_insight::scan(tree, asked, progress)?))
+            });
         }
         None => ("version-2".to_owned(), Vec::new()),
     };
@@ -84,7 +85,7 @@ fn scan(admin: &Admin, asked: &ScanAsked, mut report: Report<'_>) -> Reply<JobOu
         }
         other => other,
     })?;
-    Ok(JobOutput::Answer(json!(Scan { directory: Some(directory), older, ..scan })))
+    Ok(JobOutput::Answer(Answer::of(&Scan { directory: Some(directory), older, ..scan })))
 }
 
 /// The kept history or quarantine with this name. If the name is empty, the newest one and a list of the others.
@@ -110,7 +111,7 @@ fn kept_directory(data_dir: &Path, wanted: &str) -> Reply<(String, Vec<String>)>
 fn walk(
     admin: &Admin,
     report: Report<'_>,
-    work: impl FnOnce(&DataTree, &mut JobProgress<'_>) -> Reply<Value>,
+    work: impl FnOnce(&DataTree, &mut JobProgress<'_>) -> Reply<Answer>,
 ) -> Reply<JobOutput> {
     let (tree, began, mut looked) = (admin.tree(), Instant::now(), Instant::now());
     if tree.last_processed() == zk_jute::Zxid::ZERO && !admin.shared.is_serving() {

@@ -9,21 +9,23 @@ use crate::admin::operator::chroot_record::claimants;
 /// Attributes each node to the deepest chroot that has it, or else to its top node.
 pub(super) fn largest_subtree(tree: &DataTree) -> Option<LargestSubtree> {
     let mut claimants = claimants(tree);
-    let mut sizes: Vec<(usize, String)> = Vec::new();
-    // The places in `sizes` of the subtrees that the walk is in.
-    let mut open: Vec<usize> = Vec::new();
+    // The bytes and the paths of the subtrees that the walk is in, and of the largest that it has left.
+    let mut open: Vec<(usize, String)> = Vec::new();
+    let mut largest = None;
+
     tree.walk("/", |path, node| {
-        while open.pop_if(|place| !is_under(path, &sizes[*place].1)).is_some() {}
-        if path != "/" && open.is_empty() || claimants.contains_key(path) {
-            open.push(sizes.len());
-            sizes.push((0, path.to_owned()));
+        while let Some(left) = open.pop_if(|(_, root)| !is_under(path, root)) {
+            largest = largest.take().max(Some(left));
         }
-        if let Some(place) = open.last() {
-            sizes[*place].0 += node.footprint(path);
+        if path != "/" && open.is_empty() || claimants.contains_key(path) {
+            open.push((0, path.to_owned()));
+        }
+        if let Some((bytes, _)) = open.last_mut() {
+            *bytes += node.footprint(path);
         }
         true
     });
 
-    let (_, path) = sizes.into_iter().max()?;
+    let (_, path) = open.into_iter().chain(largest).max()?;
     Some(LargestSubtree { zk_node: claimants.remove(&path).flatten(), path })
 }

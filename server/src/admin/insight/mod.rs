@@ -16,12 +16,12 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use axum::{Json, Router};
-use serde_json::{Value, json};
+use serde_json::json;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 use tracing::{info, warn};
-use zk_insight::Existing;
+use zk_insight::{Answer, Existing};
 use zk_member_api::insight::{PATH, Question, Reply, Unanswered};
 
 use self::put_back::Asker;
@@ -87,37 +87,39 @@ pub(crate) fn on_socket(admin: Arc<Admin>, thread: AdminThread) -> Questions {
     })
 }
 
-async fn answer(admin: &Arc<Admin>, asker: &Asker, body: &[u8]) -> Reply<Value> {
+async fn answer(admin: &Arc<Admin>, asker: &Asker, body: &[u8]) -> Reply<Answer> {
     let unknown = |error| {
         Unanswered::NotHere(format!("it does not understand the question, so it may be too old: {error}"))
     };
-    let blocking = async |work: Box<dyn FnOnce(Arc<Admin>) -> Reply<Value> + Send>| {
+    let blocking = async |work: Box<dyn FnOnce(Arc<Admin>) -> Reply<Answer> + Send>| {
         let admin = admin.clone();
         spawn_blocking(move || work(admin)).await.map_err(|error| Unanswered::NotHere(error.to_string()))?
     };
     match serde_json::from_slice(body).map_err(unknown)? {
-        Question::State => Ok(json!(clients::state(admin).await)),
+        Question::State => Ok(Answer::of(&clients::state(admin).await)),
         Question::Sessions(ids) => {
-            blocking(Box::new(move |admin| Ok(json!(clients::sessions(&admin, ids))))).await
+            blocking(Box::new(move |admin| Ok(Answer::of(&clients::sessions(&admin, ids))))).await
         }
         Question::Load { millis } => {
             let counted = clients::count(admin, Duration::from_millis(millis)).await?;
-            blocking(Box::new(move |admin| Ok(json!(counted.load(&admin))))).await
+            blocking(Box::new(move |admin| Ok(Answer::of(&counted.load(&admin))))).await
         }
         Question::Shed { count } => {
             let shed = admin.connections.shed(|_| usize::try_from(count).unwrap_or(usize::MAX));
             info!(caller = asker.ip.as_deref().unwrap_or(asker.user), connections = shed, "connections shed");
-            Ok(json!(shed))
+            Ok(Answer::of(&shed))
         }
         Question::PutBack(asked) => {
-            put_back::run(admin, asker, asked, Existing::Keep).await.map(|counts| json!(counts))
+            put_back::run(admin, asker, asked, Existing::Keep).await.map(|counts| Answer::of(&counts))
         }
         Question::Overwrite(asked) => {
-            put_back::run(admin, asker, asked, Existing::Overwrite).await.map(|counts| json!(counts))
+            put_back::run(admin, asker, asked, Existing::Overwrite).await.map(|counts| Answer::of(&counts))
         }
-        Question::Prune(asked) => put_back::prune(admin, asker, asked).await.map(|counts| json!(counts)),
+        Question::Prune(asked) => {
+            put_back::prune(admin, asker, asked).await.map(|counts| Answer::of(&counts))
+        }
         Question::LargestSubtree => {
-            blocking(Box::new(|admin| Ok(json!(largest::largest_subtree(&admin.tree()))))).await
+            blocking(Box::new(|admin| Ok(Answer::of(&largest::largest_subtree(&admin.tree()))))).await
         }
         Question::Job { ticket, job } => blocking(Box::new(move |admin| jobs::ask(admin, ticket, job))).await,
         Question::Page { ticket, after } => {

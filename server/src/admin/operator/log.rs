@@ -9,9 +9,10 @@ use std::time::{Duration, Instant};
 use axum::Json;
 use axum::extract::{Extension, Query};
 use axum::http::StatusCode;
+use bytes::Bytes;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, Semaphore, SemaphorePermit};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 use tracing::info;
@@ -31,6 +32,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The end of the last segment. The lock also limits the reads to one at a time.
 static BOOKMARK: Mutex<Option<Bookmark>> = Mutex::const_new(None);
+/// The segments that callers have not taken yet. The second place is for the retry of a caller whose connection has stalled.
+static UNSENT: Semaphore = Semaphore::const_new(2);
 /// The agent of a backup asks all the time, so each caller gets one line in ten minutes.
 static LINES: LogLimit = LogLimit::new(Duration::from_secs(600));
 
@@ -39,11 +42,23 @@ pub(super) struct Arguments {
     after: zk_member_api::Zxid,
 }
 
+struct UnsentSegment {
+    bytes: Vec<u8>,
+    _place: SemaphorePermit<'static>,
+}
+
+impl AsRef<[u8]> for UnsentSegment {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
 pub(super) async fn segment(
     Authorized(admin): Authorized,
     Extension(caller): Extension<Caller>,
     Query(Arguments { after }): Query<Arguments>,
-) -> Result<Vec<u8>, OperatorRefusal> {
+) -> Result<Bytes, OperatorRefusal> {
+    let place = UNSENT.acquire().await.map_err(OperatorRefusal::unavailable)?;
     let mut kept = BOOKMARK.lock().await;
     require_serving(&admin).await?;
     let until = admin.shared.tree.read().last_processed();
@@ -62,7 +77,7 @@ pub(super) async fn segment(
             OperatorRefusal(StatusCode::GONE, format!("the logs do not continue after {after}"))
         })?;
         *kept = segment.end.or(bookmark);
-        Ok(segment.bytes)
+        Ok(Bytes::from_owner(UnsentSegment { bytes: segment.bytes, _place: place }))
     });
     read.await.map_err(OperatorRefusal::unavailable)?
 }

@@ -261,7 +261,7 @@ struct Counter {
 
 impl SnapshotSink for Counter {
     fn head(&mut self, head: SnapshotHead) {
-        self.sessions = head.sessions.len() as u64;
+        self.sessions += head.sessions.len() as u64;
     }
 
     fn node(&mut self, _node: SnapshotNode<'_>) -> Result<(), String> {

@@ -72,6 +72,21 @@ fn a_client_that_has_seen_more_must_go_elsewhere() {
     assert_eq!(rig.conn.closing(), None);
 }
 
+/// Fault: clients that left without closing their sessions filled the memory.
+#[test]
+fn sessions_that_fill_their_memory_can_be_resumed_and_no_new_one_opens() {
+    let password = Bytes::copy_from_slice(&session_password(SESSION));
+    let resume = ConnectRequest { session_id: SESSION.0, password, ..connect_request() };
+    for (request, is_refused) in [(connect_request(), true), (resume, false)] {
+        let mut rig = Rig::new();
+        rig.apply(OpCode::CreateSession, Txn::CreateSession { timeout_ms: 10_000 });
+        rig.shared.memory.write().sessions = 1;
+        rig.connect(&request);
+        assert_eq!(rig.conn.closing(), is_refused.then_some(&CloseReason::NoHeadroomForSessions(1)));
+        assert_eq!(rig.commands().is_empty(), is_refused);
+    }
+}
+
 #[test]
 fn a_server_that_does_not_serve_closes_without_a_word() {
     let mut rig = Rig::new();
