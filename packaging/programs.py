@@ -16,7 +16,6 @@ def build(architecture: Architecture) -> Path:
     places[Path(run("rustc", "--print=sysroot", folder=REPO).strip(), "lib/rustlib/src/rust")] = f"/rustc/{compiler['commit-hash']}"
     environment = {
         "CARGO_ENCODED_RUSTFLAGS": "\x1f".join(f"--remap-path-prefix={place}={name}" for place, name in places.items()),
-        "CARGO_PROFILE_RELEASE_DEBUG": "false",
         # Build scripts use the native linker. If it differed between the architectures, each release would compile all crates again.
         **{f"CARGO_TARGET_{each.machine.upper()}_UNKNOWN_LINUX_GNU_LINKER": tool(f"{each.triplet}-gcc") for each in (Architecture.native(), architecture)},
         "CFLAGS": " ".join(f"-ffile-prefix-map={place}={name}" for place, name in places.items() if " " not in str(place)),

@@ -9,6 +9,13 @@ esac
 # Cargo can set link-time optimisation only for all programs of a build. It needs the bitcode of each library.
 arguments=("${@/#metadata=*/metadata=$metadata}")
 arguments=("${arguments[@]/#embed-bitcode=no/embed-bitcode=yes}")
+# Cargo.toml gives a lower level to the crates that no request of a client runs through. The profile has nothing for them, and
+# would still make their compilation take two thirds longer.
+if [[ " $* " != *" opt-level=3 "* ]]; then
+  for place in "${!arguments[@]}"; do
+    [[ ${arguments[place]} != -Cprofile-* ]] || unset "arguments[place]"
+  done
+fi
 if [ "${CARGO_BIN_NAME:-}" = zk-server ]; then
   arguments=("${arguments[@]/#lto=off/lto=thin}")
 fi
