@@ -41,14 +41,14 @@ def test_the_first_commands_of_each_page_work(reader, namespace):
     assert "/apps/clickhouse" in reader.follow("tasks/chroots.md", "Create a chroot")
     assert "done" in reader.follow("tasks/restart-and-scale.md", "Restart all members")
     assert "cause: " in reader.follow("troubleshooting/incidents.md", "Investigate an incident")
-    assert re.search(r"(?s)zoo-2.*No znode differs", reader.follow("troubleshooting/corrupt-data.md", "Find out what is wrong"))
+    assert re.search(r"(?s)zoo-2.*No znode differs", reader.follow("troubleshooting/common-problems.md", "Data is corrupt or divergent"))
     assert "patched" in reader.run(block("tasks/security.md", "zookeeper-client"))
     assert len(zoo.restarted()) == 3
 
 
-def test_each_address_of_the_recipes_leads_to_a_member(operator, namespace):
-    solr = yaml.safe_load(block("tasks/recipes.md", "SolrCloud"))["spec"]["zookeeperRef"]["connectionInfo"]
-    kafka, _, chroot = block("tasks/recipes.md", "zookeeper.connect=").strip().partition("=")[2].partition("/")
+def test_each_address_for_solr_and_kafka_leads_to_a_member(operator, namespace):
+    solr = yaml.safe_load(block("tasks/applications.md", "SolrCloud"))["spec"]["zookeeperRef"]["connectionInfo"]
+    kafka, _, chroot = block("tasks/applications.md", "zookeeper.connect=").strip().partition("=")[2].partition("/")
     zoo = ZkEnsemble(namespace).apply().wait_rolled_out()
     with client(zoo.address()) as zk:
         for hosts, root in ((solr["internalConnectionString"], solr["chroot"]), (kafka, f"/{chroot}")):
