@@ -8,8 +8,8 @@ import pytest
 from kazoo.exceptions import NoNodeError
 from zkharness.clients import client
 from zkharness.divergence import a_write, make_divergent
-from zkharness.manual import block
 from zkharness.resources import LONG_MEMORY, ZkEnsemble
+from zkharness.runbook import Runbook
 from zkharness.servers import wait_until
 from zkharness.volumes import NO_CHECK_OF_MEMORY, Volume
 from zkharness.writers import assert_nothing_lost, wait_writes, writing
@@ -73,26 +73,27 @@ def test_a_member_that_diverges_leaves_the_service_within_two_seconds_while_anot
         zoo.wait_message("MembersConsistent", f"resync zoo {wrong.pod}")
 
 
-def test_a_fenced_member_resyncs_before_it_serves_again_while_another_is_down(operator, namespace):
+def test_a_fenced_member_resyncs_before_it_serves_again_while_another_is_down(operator, namespace, tmp_path):
     """Fault: the resync waited for the end of the fence, and the member then served its wrong znode for half a minute."""
     zoo = ZkEnsemble(namespace, replicas=5, config=NO_CHECK_OF_MEMORY).apply().wait_rolled_out()
     leader = zoo.leader()
     wrong, down = (Volume(namespace, pod) for pod in sorted(set(zoo.pods()) - {leader})[:2])
+    page, section = Runbook(zoo, tmp_path), "One member differs and still serves"
     with down.offline(), client(f"{zoo.pods()[leader]['status']['podIP']}:2181") as zk:
         zk.create("/a", b"a right value")
         zoo.served_by(wrong.pod, "/a")
         wrong.corrupt_memory(b"a right value", b"a wrong value")
         assert zoo.served_by(wrong.pod, "/a") == b"a wrong value"
-        namespace.type(block("troubleshooting/corrupt-data.md", "zk resync").replace("zoo-1", wrong.pod))
-        namespace.type(block("troubleshooting/corrupt-data.md", "zk fence").replace("zoo-1", wrong.pod))
+        page.run(section, "zk resync", POD=wrong.pod)
+        page.run(section, "zk fence", POD=wrong.pod)
         wait_until(lambda: [row["state"] for row in zoo.status().get("requests", [])] == ["Done"] * 2, 90, "both requests are done", pause_s=0.5)
         wait_until(lambda: wrong.pod not in behind_the_service(zoo), 30, "it is fenced again", pause_s=0.5)
-        namespace.type(block("troubleshooting/corrupt-data.md", "zk unfence"))
+        page.run(section, "zk unfence")
         wait_until(lambda: wrong.pod in behind_the_service(zoo), 60, "it serves", pause_s=0.5)
         assert zoo.served_by(wrong.pod, "/a") == b"a right value"
 
 
-def test_a_wrong_member_gets_no_clients_and_no_majority_while_the_right_one_is_down(operator, namespace):
+def test_a_wrong_member_gets_no_clients_and_no_majority_while_the_right_one_is_down(operator, namespace, tmp_path):
     """Fault: it led and sent its tree to a member that lagged. The operator then resynced the last right member."""
     zoo = ZkEnsemble(namespace, config=LONG_MEMORY, resync={"policy": "Manual"}).apply().wait_rolled_out()
     first = a_write(zoo.address())
@@ -120,7 +121,7 @@ def test_a_wrong_member_gets_no_clients_and_no_majority_while_the_right_one_is_d
     zoo.apply(resync={"policy": "Automatic"}).wait_resynced(wrong.pod)
     assert {(zoo.served_by(pod, "/lost"), zoo.served_by(pod, "/later")) for pod in zoo.pods()} == {(b"by one", b"by two")}
     assert "quarantine" not in right.shell("ls ..") and "kept" not in right.shell("ls ..")
-    assert re.search(rf"/lost .*\n +{wrong.pod}/quarantine-\S+ +missing", namespace.zk(*block("troubleshooting/corrupt-data.md", "--kept").split()[2:], code=1))
+    assert re.search(rf"/lost .*\n +{wrong.pod}/quarantine-\S+ +missing", Runbook(zoo, tmp_path).run("MemberDiverged", "--kept", code=1))
 
 
 @pytest.mark.parametrize(

@@ -59,7 +59,7 @@ def test_a_reader_operates_an_ensemble_and_uninstalls(reader: Reader, namespace:
 
     reader.run(block("tasks/hibernate.md", '"hibernate":true'))
     wait_until(lambda: not zoo.pods(), 120, "the members stop", pause_s=0.5)
-    reader.run(block("tasks/uninstall.md", "finalizers").replace("NAME -n NAMESPACE", "clickhouse"))
+    reader.run(block("troubleshooting/common-problems.md", "finalizers"))
     assert "keep: true" in reader.run(block("tasks/uninstall.md", "helm get values"))
     assert "kind: Deployment" in reader.run(block("tasks/uninstall.md", "helm get manifest"))
     assert "zoo" in reader.run(block("tasks/uninstall.md", "get zkensembles,zknodes"))

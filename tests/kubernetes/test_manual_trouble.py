@@ -1,43 +1,41 @@
-"""The commands of the pages on common problems and on corrupt data. test_faults.py runs those that need a member with wrong data."""
+"""The commands of the page on common problems, and the runbook's repairs. test_faults.py runs those that need a member with wrong data."""
 
 import json
-import tarfile
 
 import pytest
 from zkharness.clients import client
 from zkharness.manual import block
 from zkharness.resources import ZkEnsemble
+from zkharness.runbook import Runbook
 from zkharness.servers import wait_until
 
 pytestmark = pytest.mark.timeout(600)
 
 
-def test_the_commands_that_inspect_and_repair_an_ensemble_work(operator, namespace, tmp_path, monkeypatch):
-    monkeypatch.chdir(tmp_path)
+def test_the_commands_that_inspect_and_repair_an_ensemble_work(operator, namespace, tmp_path):
     zoo = ZkEnsemble(namespace).apply().wait_rolled_out()
     with client(zoo.address()) as zk:
         zk.create("/shop", bytes(10_000))
 
-    assert "3 of 3 voters synced" in namespace.type(block("troubleshooting/common-problems.md", "zk status zoo\n"))
+    status, diff = block("troubleshooting/common-problems.md", "zk diff").splitlines()
+    assert "3 of 3 voters synced" in namespace.type(status)
+    assert "No znode differs" in namespace.type(diff)
     namespace.type(block("troubleshooting/common-problems.md", "zk why"))
     assert "/shop" in namespace.type(block("troubleshooting/common-problems.md", "zk du"))
     namespace.type(block("troubleshooting/common-problems.md", "get pods"))
-    namespace.type(block("troubleshooting/common-problems.md", "zk report"))
-    (archive,) = tmp_path.glob("zoo-*.tar.gz")
-    with tarfile.open(archive) as report:
-        assert any(name.endswith("members/zoo-0/log.txt") for name in report.getnames())
 
+    page = Runbook(zoo, tmp_path)
     namespace.zk("pause", "zoo")
-    assert "continues" in namespace.type(block("troubleshooting/corrupt-data.md", "zk resume"))
+    page.expect("DigestMismatch", "zk resume", "continues")
     follower = zoo.follower()
-    namespace.type(block("troubleshooting/corrupt-data.md", "zk lead").replace("zoo-2", follower))
+    page.run("DigestMismatch", "zk lead", POD=follower)
     wait_until(lambda: zoo.status().get("leader") == follower, 60, "the chosen member leads", pause_s=0.5)
 
-    namespace.type(block("troubleshooting/corrupt-data.md", "zk resync"))
+    page.run("DigestMismatch", "zk resync", POD="zoo-1")
     wait_until(lambda: any((row["name"], row["state"]) == ("resync", "Done") for row in zoo.status().get("requests", [])), 150, "the resync is done", pause_s=0.5)
     zoo.wait_rolled_out()
-    assert "zoo-1:\n  quarantine-" in namespace.type(block("troubleshooting/corrupt-data.md", "zk aside"))
-    assert "no problem in these files" in namespace.type(block("troubleshooting/corrupt-data.md", "zk check"))
+    page.expect("MemberDiverged", "zk aside", "zoo-1:\n  quarantine-")
+    page.expect("Verify the files of a member", "zk check", "no problem in these files", POD="zoo-1")
 
 
 def test_a_zknode_that_waits_for_a_paused_ensemble_can_go_and_keeps_its_znodes(operator, namespace):

@@ -20,6 +20,7 @@ from zkharness.certificates import Authority
 from zkharness.charts import CHART, Release
 from zkharness.clients import client
 from zkharness.kubernetes import Namespace, host_address, kubectl, machine, secret
+from zkharness.manual import block
 from zkharness.resources import LONG_MEMORY, ZkEnsemble, merged
 from zkharness.runbook import COMMANDS, EXCUSED, PAGE, Runbook
 from zkharness.servers import member_facts, wait_until
@@ -30,6 +31,8 @@ RUN_ELSEWHERE = {
     'kubectl taint node "$NODE" node.kubernetes.io/out-of-service=nodeshutdown:NoExecute': "test_one_command.py runs it from the page",
     'kubectl zk acknowledge "$ENSEMBLE" -n "$NAMESPACE"': "test_clone.py runs it from the page",
     'kubectl zk resize "$ENSEMBLE" -n "$NAMESPACE" --replicas 3': "test_alerts.py runs it from the page",
+    'kubectl zk fence "$ENSEMBLE" "$POD" -n "$NAMESPACE"': "test_faults.py runs it from the page",
+    'kubectl zk unfence "$ENSEMBLE" -n "$NAMESPACE"': "test_faults.py runs it from the page",
     'kubectl zk resync "$ENSEMBLE" "$POD" -n "$NAMESPACE"': "test_alerts.py runs it from the page",
     'kubectl zk resync "$ENSEMBLE" "$POD" -n "$NAMESPACE" --direct': "the test without an operator runs it",
 }
@@ -100,6 +103,11 @@ def wait_state(zoo, pod, part):
     until(lambda: any(member["name"] == pod and part in member["state"] for member in zoo.status()["members"]), f"{pod}: {part}")
 
 
+def request_volume(zoo, pod):
+    """Does not wait, because the procedure goes on while the request is open."""
+    zoo.namespace.type(block("tasks/nodes.md", "replace zoo POD").replace("zoo POD --wait", f"{zoo.name} {pod}"))
+
+
 def a_node_is_lost(site):
     """One ensemble moves a voter to the node. Another has its majority there."""
     first, second, doomed = site.nodes[:3]
@@ -114,11 +122,11 @@ def a_node_is_lost(site):
         machine("power-off", doomed)
         try:
             wait_state(zoo, "keeper-1", f"node {doomed} is lost")
-            page.run("The node is lost, and the volume can move", "delete node", NODE=doomed)
+            zoo.namespace.type(block("tasks/nodes.md", "delete node").replace("NODE", doomed))
             wait_state(zoo, "keeper-1", "its volume is lost")
             page.expect("MemberUnreachable", "describe pod", "Pending", POD="keeper-1")
             page.expect("QuorumAtRisk", "get events", "FailedScheduling", POD="keeper-1")
-            page.run("The volume is lost", 'replace "$ENSEMBLE" "$POD"', POD="keeper-1")
+            request_volume(zoo, "keeper-1")
             recover(majority, its_page)
             assert_kept(zoo)
         finally:
@@ -133,9 +141,9 @@ def recover(zoo, page):
         wait_state(zoo, pod, "its volume is lost")
     page.expect("QuorumLost", "zk status", "not serving", f"kubectl zk -n {zoo.namespace.name} recover keeper keeper-2")
     page.expect("QuorumLost", "get pods", "Pending", "Running")
-    page.run("The volume is lost", 'replace "$ENSEMBLE" "$POD"', POD=lost[0])
+    request_volume(zoo, lost[0])
     until(lambda: any("no member that answers leads" in request.get("message", "") for request in zoo.status().get("requests", [])), "replace waits for a leader")
-    page.expect("The volume is lost", "--cancel", "withdrawn")
+    assert "withdrawn" in zoo.namespace.type(block("tasks/nodes.md", "--cancel").replace("zoo", zoo.name))
     page.expect("A majority of the volumes is lost", "zk recover", "Type the name", POD="keeper-2", stdin="keeper\n")
     assert_kept(zoo)
 
@@ -176,7 +184,7 @@ def no_majority_agrees(site):
         for pod in (wrong, right, last):
             wait_state(zoo, pod, "in doubt")
         page.expect("QuorumLost", "zk status", "until other members confirm their data")
-        page.expect("MemberDiverged", "zk check", "digest mismatch", POD=wrong, code=1)
+        page.expect("Verify the files of a member", "zk check", "digest mismatch", POD=wrong, code=1)
         page.expect("Collect a bug report", "describe zke", "DataInDoubt", "Events:")
         with tarfile.open(page.folder / page.run("Collect a bug report", "zk report").strip()) as report:
             assert any(name.endswith(f"members/{wrong}/log.txt") for name in report.getnames())
