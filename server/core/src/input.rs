@@ -228,6 +228,8 @@ impl LinkEvent {
 
     /// Makes this event stand for the `next` packet of its link too, if that is possible. So a learner applies a run of
     /// commits at once, and a leader looks for a quorum once for a run of acknowledgements.
+    ///
+    /// Only the input is merged. The wire keeps each packet, because a Java member expects that.
     pub fn absorb(&mut self, next: &QuorumPacket) -> bool {
         let is_bare = |packet: &QuorumPacket| packet.data.is_none() && packet.zxid.counter() != 0;
         let (kind, first, last) = match self {

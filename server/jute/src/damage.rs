@@ -11,6 +11,8 @@ pub type LogPosition = (Epoch, Zxid);
 
 /// True if a candidate that `has` this epoch and zxid has all that another member `requires`. The same zxid ends the same history,
 /// so a later epoch without a transaction makes no difference.
+///
+/// The simulator's scenario `same_zxid_covers_a_later_epoch` shows why the same zxid must be enough.
 pub fn covers<E: Ord>(has: (E, Zxid), requires: (E, Zxid)) -> bool {
     has.1 == requires.1 || has >= requires
 }

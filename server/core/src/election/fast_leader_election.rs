@@ -166,6 +166,9 @@ impl Election {
     ///
     /// Otherwise a leader that can send and not receive would win with its longer log, and the others would wait `initLimit` for
     /// it. A member whose tree may be wrong has a delay, so that one with a right tree wins first.
+    ///
+    /// Meanwhile its vote names no candidate, but keeps its zxid. A member that polls the voters would take
+    /// the zxid -1 for that of a member without data.
     pub fn listen_first(&mut self, delay_ms: u64) {
         self.listen_delay_ms = delay_ms;
         self.heard = Some(BTreeSet::new());
@@ -638,6 +641,9 @@ impl Election {
     ///
     /// Of four voters, D requires 1/3, and A and B end at 1/2. Each quorum has A or B, so 1/3 was never committed, and D may
     /// support B. Votes can be old, so the leader checks that again.
+    ///
+    /// The simulator's scenario `emptied_member_cannot_deny_a_commit` shows why an empty voter does not count
+    /// for that.
     fn waives_required_position(&self, vote: Vote, weight: u32, quorum: &QuorumVerifier) -> bool {
         // The member knows that its lost history was committed up to this zxid, so it never waives that part.
         let Candidacy::Recovering(known_committed) = self.candidacy else { return false };

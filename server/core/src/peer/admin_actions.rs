@@ -608,6 +608,8 @@ impl Peer {
 
     /// What this member has acknowledged, if it knows that and takes no part in the ensemble. The marker of a resync records that
     /// position, so the member can still vote for a candidate that reaches it.
+    ///
+    /// The simulator's scenario `fenced_member_resyncs_without_a_leader` shows such a resync.
     pub(super) fn last_acked_while_idle(&self) -> Option<LogPosition> {
         if let Some(unusable) = self.unusable() {
             return unusable.required_position();

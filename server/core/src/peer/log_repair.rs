@@ -107,6 +107,9 @@ impl LogRepair {
     /// removal is committed, that voter cannot lead, and the resync may find no leader. But it may also be the only member that
     /// can lead, so the precedence ends `syncLimit` after the first call. Each new gap grants that time again, unless the store
     /// has failed before.
+    ///
+    /// The simulator's scenario `damaged_member_repairs_its_log_from_a_voter_that_leaves` shows how resyncs
+    /// would leave no voter with the last writes.
     pub(super) fn goes_first(&mut self, member: &MemberState, now: Instant) -> bool {
         let until = *self.first_until.get_or_insert(now.plus_ms(member.ticks_ms(member.config.sync_limit)));
         let goes_first = now < until;

@@ -146,6 +146,9 @@ impl Peer {
 
     /// A damaged member begins no role, so it adopts a newer configuration here. It must ask the present voters before it
     /// replaces its data by a leader's. A directory that a wrong setting has made unusable stays as it is.
+    ///
+    /// The simulator's scenario `damaged_member_learns_the_new_voters` shows a member whose old voters are
+    /// gone.
     pub(super) fn adopt_members_if_damaged(&mut self, parts: &mut CtxParts<'_>) {
         if self.unusable().is_some_and(UnusableData::is_damaged)
             && let Some(told) = self.announced_members.take()

@@ -284,6 +284,9 @@ impl Peer {
 
     /// Tells a voter of data that this member cannot vote with. The notification has the state `Observing`, which no election
     /// answers or counts from a voter.
+    ///
+    /// The simulator's scenario `empty_members_wait_beside_unusable_data` shows why empty members must hear
+    /// of that data.
     pub(super) fn tell_report(&self, parts: &mut CtxParts<'_>, to: ServerId) {
         self.send_without_vote(parts, to, PeerState::Observing);
     }

@@ -26,6 +26,7 @@ const MARGIN: u64 = 4096;
 const UNRESERVED_STEP: u64 = 64 << 20;
 /// The first write into a reserved block changes metadata, and its sync commits the journal of the file system. So a write of at most
 /// [`SHORT_WRITE`] bytes prepares this much behind it. Longer writes would gain little, and double the bytes for the disk.
+/// Direct I/O gains nothing beyond this on ext4 and XFS.
 const PREPARED_AHEAD: u64 = 256 << 10;
 const SHORT_WRITE: usize = 32 << 10;
 

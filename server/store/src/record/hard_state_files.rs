@@ -67,6 +67,8 @@ fn read_mirror<D: Disk>(disk: &D, second: &Path) -> Option<HardState> {
 
 /// Generations begin again on an emptied disk, so a first copy from before that can have a higher one than the second. Its lower
 /// epoch or zxid gives it away.
+///
+/// The simulator's scenario `logs_are_restored_to_before_a_wipe` shows such a copy.
 fn is_from_before_a_wipe(first: &HardState, second: &HardState) -> bool {
     if first.accepted != second.accepted {
         return first.accepted < second.accepted;

@@ -1,5 +1,7 @@
 //! Looks up several paths together. In a large tree, each step of a lookup waits for memory. The steps of different paths do
 //! not depend on each other, so the processor can wait for them at the same time.
+//!
+//! Only plain reads use this. For writes, it costs more processor time than it saves.
 
 use std::hint::black_box;
 

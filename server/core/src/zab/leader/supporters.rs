@@ -101,6 +101,9 @@ impl Leader {
     }
 
     /// True if the connected voters can end the present phase, provided that each completes what it is doing.
+    ///
+    /// The simulator's scenario `voter_had_accepted_the_epoch_before` shows a quorum that is connected, and
+    /// yet is not enough.
     fn has_enough_voters(&self, ctx: &Ctx<'_>) -> bool {
         if mutant!("any_connected_voter_counts") {
             return self.has_connected_quorum(ctx);

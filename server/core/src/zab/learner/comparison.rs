@@ -250,6 +250,8 @@ impl LearnerComparison {
     /// observer master. In rows 3 and 4 the leader's tree counts on weaker grounds, for example because a person has trusted
     /// it, or because it has more evidence than any other tree. `data.unusable=wait` says that a member does not replace its
     /// data unasked.
+    ///
+    /// The simulator's scenario `wrong_member_of_a_pair_waits_for_its_resync` shows row 3.
     pub(super) fn accept_verdict(&self, ctx: &mut Ctx<'_>, up_to_date: &QuorumPacket) -> RoleResult {
         let ComparisonOutcome::Differs { own, leaders } = self.outcome else { return Ok(()) };
         if mutant!("outvoted_member_serves") {

@@ -44,6 +44,8 @@ impl MemberState {
     /// may go to a learner then.
     ///
     /// A later transaction can delete or overwrite a wrong node. Example: C's snapshot lacks `/b`, and its log deletes `/b`.
+    ///
+    /// The simulator's scenario `wrong_snapshot_that_the_log_repairs` shows that case.
     pub(crate) fn repaired_tree(&self, end: Zxid) -> Option<DataTree> {
         let applied = self.applied_tree();
         // `may_be_wrong`: the tree comes from a snapshot that has changed on disk, and the log that was found with it is not
@@ -101,6 +103,9 @@ impl Ctx<'_> {
     /// Checks for a divergence after the disk was read. The load began with the snapshot at `snapshot_zxid`, which had the
     /// fingerprint `loaded`. The last transactions of the log are not applied yet. A member that compares no trees begins no
     /// suspicion.
+    ///
+    /// The simulator's scenario `changed_snapshot_of_a_leader_never_leads` shows a change that no digest
+    /// covers.
     pub(super) fn examine_tree(&mut self, snapshot_zxid: Zxid, loaded: Option<Fingerprint>) {
         let end = self.member.journal.appended();
 

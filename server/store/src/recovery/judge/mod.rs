@@ -374,6 +374,8 @@ impl DirectoryEvidence {
     }
 
     /// Cases 2 to 8: returns the first way in which the hard state speaks against the history.
+    ///
+    /// The simulator's scenario `log_and_hard_state_are_damaged_together` shows case 8.
     fn contradiction(&self, found: &LatestHardState, loaded: &LoadedHistory<'_>) -> Option<DataFault> {
         let hard_state = &found.hard_state;
 
@@ -427,6 +429,9 @@ impl DirectoryEvidence {
     }
 
     /// Returns true if there are signs of a restore that can have caused `fault`.
+    ///
+    /// The simulator's scenario `copied_directory_keeps_its_acknowledged_position` shows a copy whose log
+    /// ends before its hard state.
     fn restore_explains(&self, found: &LatestHardState, fault: DataFault, last: Zxid) -> bool {
         let hard_state = &found.hard_state;
         // If `clean` is ahead of the hard state, a restore has brought an older hard state, together with the other files.
