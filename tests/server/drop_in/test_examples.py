@@ -141,6 +141,8 @@ def test_the_page_for_hosts_shows_the_example_and_its_commands_work(example, mem
     page = (REPO / "docs/tasks/hosts.md").read_text()
     assert block("tasks/hosts.md", "db.autocreate") == example.read_text()
     commands = re.findall(r"^ *(?:until )?zk-server (\w+ --config) /etc/zookeeper/conf/zoo.cfg([^#;\n]*)", page, re.MULTILINE)
+    # test_change_of_members.py runs these.
+    commands = [(command, rest) for command, rest in commands if command != "reconfig --config"]
     assert [command for command, _ in commands[:2]] == ["initialize --config", "status --config"]
     # Fault: right after `systemctl enable --now`, the command found no server and failed.
     early = [subprocess.Popen([server_binary(), "initialize", "--config", member.config, "-o", "json"]) for member in members]
