@@ -4,8 +4,8 @@
     run.py [--only SUITE,..] [--server ours|java] [--trial] [SUITE::TEST..]
 
 Both servers are tried at the same time, so that neither has the quieter machine; a test that fails is tried once more when all
-others are done. What came of a whole suite is written to docs/reference/compatibility.md; named tests run alone, and replace what came of them
-there. A test is named as it is when it fails, and so is a class or a file of them. The last lines name what failed and sum up. The exit
+others are done. What came of a whole suite is written to docs/reference/compatibility.md and SKIPPED.md; named tests run alone, and replace what
+came of them there. A test is named as it is when it fails, and so is a class or a file of them. The last lines name what failed and sum up. The exit
 code is 0 only when nothing failed without an explanation in suites/table.py, and no test was missing.
 """
 

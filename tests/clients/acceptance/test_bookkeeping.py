@@ -9,29 +9,40 @@ from zkharness.servers import JAVA, OURS
 KAZOO, GO = SUITES[0].name, SUITES[1].name
 
 
+def both_files(found):
+    return found.render(SUITES) + found.render_skips(SUITES)
+
+
 def test_a_run_replaces_its_own_rows_and_leaves_the_others():
     first = document.Document()
     first.replace(KAZOO, "1.0", JAVA, {"a": Outcome(PASSED), "b": Outcome(SKIPPED, "wants | more")})
     first.replace(GO, "1.0", OURS, {"c": Outcome(FAILED, "line 1")})
-    text = first.render(SUITES)
+    text = both_files(first)
     second = document.Document(text)
-    assert second.render(SUITES) == text
+    assert both_files(second) == text
     second.replace(KAZOO, "1.0", OURS, {"a": Outcome(PASSED), "b": Outcome(PASSED)})
     second.replace(GO, "1.0", OURS, {"c": Outcome(PASSED)})
-    rows = second.render(SUITES).splitlines()
+    rows = both_files(second).splitlines()
     assert any(row.startswith(f"| {KAZOO} |") and row.endswith("| 1 | 0 | 1 | 2 | 0 | 0 |") for row in rows)
     assert f"| {KAZOO} | b | wants \\| more | 1 |  |" in rows
     assert "## Failed" not in rows
 
 
-def test_a_run_leaves_the_counts_of_the_applications(tmp_path, monkeypatch):
-    before = document.FILE.read_text()
-    monkeypatch.setattr(document, "FILE", tmp_path / "page.md")
-    document.FILE.write_text(before)
-    document.update(SUITES[0], OURS, {"a": Outcome(PASSED)}, SUITES)
+def test_a_run_leaves_the_counts_of_the_applications_and_the_skipped_tests_of_other_suites(tmp_path, monkeypatch):
+    before, skipped = document.FILE.read_text(), document.SKIPPED_FILE.read_text()
+    for name, text in (("FILE", before), ("SKIPPED_FILE", skipped)):
+        monkeypatch.setattr(document, name, tmp_path / name)
+        (tmp_path / name).write_text(text)
+    document.update(SUITES[1], OURS, {"a": Outcome(SKIPPED, "new")}, SUITES)
     after = document.FILE.read_text()
     assert after != before
     assert after.split(document.APPLICATIONS)[1] == before.split(document.APPLICATIONS)[1]
+    assert set(document.SKIPPED_FILE.read_text().splitlines()) == {*skipped.splitlines(), f"| {GO} | a | new |  | 1 |"}
+
+
+def test_the_page_and_the_list_of_skipped_tests_are_as_a_run_writes_them():
+    text = document.FILE.read_text().partition(document.APPLICATIONS)[0] + document.SKIPPED_FILE.read_text()
+    assert both_files(document.Document(text)) == text
 
 
 def test_what_both_servers_say_is_in_one_row_and_what_is_skipped_is_counted():
@@ -39,7 +50,7 @@ def test_what_both_servers_say_is_in_one_row_and_what_is_skipped_is_counted():
     disabled = Outcome(SKIPPED, "public void org.x.A.b() throws java.lang.Exception is @Disabled")
     found.replace(GO, "1.0", JAVA, {"A.b()": disabled, "A.c(int)[1]": disabled, "B.d": Outcome(FAILED, "late")})
     found.replace(GO, "1.0", OURS, {"A.b()": disabled, "A.c(int)[1]": Outcome(PASSED), "B.d": Outcome(FAILED)})
-    rows = found.render(SUITES).splitlines()
+    rows = both_files(found).splitlines()
     assert f"| {GO} | A | @Disabled | 2 | 1 |" in rows
     assert f"| {GO} | B.d | late | failed |" in rows
 

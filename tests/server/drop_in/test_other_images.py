@@ -338,7 +338,7 @@ def test_the_remedy_of_a_refused_login_works(engine, secrets):
 def test_the_documented_check_accepts_the_volumes_of_the_image(engine):
     mounts = engine.volumes("zoo1", "/data", "/datalog")
     write_data(engine, *mounts.values())
-    command = next(text for text in (REPO / "docs/tasks/replacing-java.md").read_text().split("`") if text.startswith("check "))
+    command = next(text for text in (REPO / "docs/reference/java.md").read_text().split("`") if text.startswith("check "))
     assert Container(engine, command=command.split(), mounts=mounts).process.wait(60) == 0
 
 

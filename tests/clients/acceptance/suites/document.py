@@ -1,4 +1,4 @@
-"""docs/reference/compatibility.md: what passes with which server. A run replaces what it ran and leaves the others."""
+"""docs/reference/compatibility.md and SKIPPED.md: what passes with which server. A run replaces what it ran and leaves the others."""
 
 import re
 from collections import Counter, defaultdict
@@ -12,6 +12,7 @@ from .outcomes import FAILED, PASSED, SKIPPED, Outcomes, counted
 from .table import Suite
 
 FILE = REPO / "docs/reference/compatibility.md"
+SKIPPED_FILE = REPO / "tests/clients/acceptance/SKIPPED.md"
 SERVERS = (JAVA, OURS)
 WHY_MAX = 110
 NOT_RUN = ("–",) * 3
@@ -19,26 +20,9 @@ NOTHING = ""
 # From here on, the file belongs to tests/clients/applications.
 APPLICATIONS = "\n## Applications\n"
 HEAD = """# Compatibility
-Clients and applications that work with Apache ZooKeeper 3.9 or 3.10 should work with `zk-server` unchanged. This page lists the few cases in which a client gets
-another answer than from the Java server. It then shows the results of [other projects' test suites](#suites), and what [real applications](#applications) notice
-when a member fails or restarts.
-
-## Where clients get less than from Java
-In these cases `zk-server` refuses a request, or lets it wait, to protect the ensemble or to avoid a stale answer. A client of a healthy ensemble seldom meets them.
-
-| case | what `zk-server` does | what the Java server does |
-|---|---|---|
-| The member's [memory](server.md#memory) or [disk](server.md#disk-space) is full | It answers `SystemError` to requests that add data or watches | It goes on until it fails |
-| Large requests need more [memory](limits.md#memory) than is free | It lets them wait, and closes the connection of a slow client that holds memory which others need | It buffers until its heap is full |
-| The answer to a `multiRead` is very large | It answers `MarshallingError` beyond both 16 MiB and `jute.maxbuffer` | It answers `BadArguments` beyond 64 MiB or 1,000 parts. Before 3.9.7, it builds any answer |
-| A connection has more than 256 identities, or 64 KiB of them | It answers `AuthFailed` | It has no limit |
-| Authentication is required, and a client sends a request beyond 64 KiB before it authenticates | It closes the connection | It sends an error first |
-| The member has a [slow disk](../concepts/failures.md#slow-disks), or has had no quorum for [a third of the session timeout](../concepts/failures.md#leases) | It closes the connection, so that the client goes to another member | It answers reads until `syncLimit` has passed |
-| The member [suspects that its data has diverged](../concepts/corruption-and-repair.md#divergent-data), or [waits for a voter](../troubleshooting/recover-on-hosts.md#members-that-wait) that may have more writes | It serves no client | It serves its data |
-| A client resumes its session, or calls `sync` | It waits for [a write to disk](../concepts/failures.md#held-connections) before it resumes the session, and for a quorum before it answers `sync` | It asks only the leader |
-
-`zk-server` also [refuses some certificates and paths](java.md#deliberate-differences) that the Java server accepts. Where ZooKeeper 3.10 has changed the
-default of a setting, `zk-server` [keeps the earlier default](java.md#defaults-that-zookeeper-310-has-changed).
+Clients and applications that work with Apache ZooKeeper 3.9 or 3.10 should work with `zk-server` unchanged, apart from the
+[differences from Java](java.md#where-clients-get-less-than-from-java). This page shows the results of [other projects' test suites](#suites), and what
+[real applications](#applications) notice when a member fails or restarts.
 
 ## Suites
 The test suites in this table run against both the Java server and `zk-server`, in the same way. Most were written by other projects. For clients and applications
@@ -49,7 +33,7 @@ server, and replaces only those results. A test that fails with either server is
 
 | suite | version | what | Java: passed | failed | skipped | zk-server: passed | failed | skipped |
 |---|---|---|---|---|---|---|---|---|
-"""  # noqa: E501 (a row of a table cannot wrap)
+"""
 FAILURES = """
 ## Failed
 This table lists each test that failed with one of the two servers, with its message or the reason. An empty cell means that the test passed with that server.
@@ -58,10 +42,14 @@ This table lists each test that failed with one of the two servers, with its mes
 | suite | test | Java | zk-server |
 |---|---|---|---|
 """
-SKIPS = """
+SKIP_COUNT = """
 ## Skipped
-This table counts the tests that did not run, by class or file, with the reason. Most of them need a server inside the test's own JVM, and these suites start each
-server as a separate process.
+With `zk-server`, {count} tests did not run. Most of them need a server inside the test's own JVM, and these suites start each server as a separate process.
+[A list beside the tests](../../tests/clients/acceptance/SKIPPED.md) has the reason for each.
+"""
+SKIPS = """<!-- Generated by `make acceptance`. Do not edit. -->
+# Skipped tests
+This table counts the tests of the [acceptance suites](../../../docs/reference/compatibility.md#suites) that did not run, by class or file, with the reason.
 
 | suite | class | why | Java | zk-server |
 |---|---|---|---|---|
@@ -109,9 +97,12 @@ class Document:
         text = HEAD + table(rows)
         if failures := list(self.beside(self.failures, suites)):
             text += FAILURES + table([suite, test, *cells] for suite, test, cells in failures)
-        if skips := list(self.beside(self.skips, suites)):
-            text += SKIPS + table([suite, *key, *cells] for suite, key, cells in skips)
+        if count := sum(int(count) for suite in suites for count in self.skips.get((suite.name, OURS), {}).values()):
+            text += SKIP_COUNT.format(count=count)
         return text
+
+    def render_skips(self, suites: Sequence[Suite]) -> str:
+        return SKIPS + table([suite, *key, *cells] for suite, key, cells in self.beside(self.skips, suites))
 
     def version(self, suite: Suite) -> str:
         return self.versions.get(suite.name, suite.version)
@@ -149,8 +140,9 @@ def printable(why: str) -> str:
 
 
 def update(suite: Suite, server: str, outcomes: Outcomes, suites: Sequence[Suite]) -> None:
-    """Writes the result of one suite with one server into the file."""
+    """Writes the result of one suite with one server into both files."""
     own, *others = (FILE.read_text() if FILE.exists() else "").partition(APPLICATIONS)
-    document = Document(own)
+    document = Document(own + (SKIPPED_FILE.read_text() if SKIPPED_FILE.exists() else ""))
     document.replace(suite.name, suite.version, server, outcomes)
     FILE.write_text(document.render(suites) + "".join(others))
+    SKIPPED_FILE.write_text(document.render_skips(suites))
