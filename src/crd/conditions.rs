@@ -77,7 +77,8 @@ pub enum Reason {
     // Problems, worst first.
     /// Another Kubernetes object already has a name that the ensemble needs for one of its own.
     NameTaken,
-    /// Members run a zk-server that is older than 0.4.0, or `spec.version` asks for one. The operator cannot manage such servers.
+    /// Members run a zk-server that is too old for this operator, or `spec.version` asks for one. The message names the oldest
+    /// version that it can manage.
     ServerTooOld,
     /// No member that answers is the leader.
     NoLeader,

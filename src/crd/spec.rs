@@ -200,7 +200,7 @@ pub struct ZkEnsembleSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auth: Option<AuthSpec>,
 
-    /// Needed only for servers of 0.4.0, because later ones generate a secret by themselves. Whether the operator gives the members
+    /// Needed only if `version` pins the previous release, whose servers generate no secret. Whether the operator gives the members
     /// a secret for the passwords of sessions. Without a secret, a client that knows the id of a session can take it over. A change
     /// takes three rolling restarts, and ends no session.
     #[serde(default, skip_serializing_if = "is_default")]

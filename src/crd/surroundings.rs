@@ -25,12 +25,12 @@ pub struct DisruptionBudgetSpec {
 pub struct NetworkPolicySpec {
     /// What the NetworkPolicy closes. With `Strict`, only members reach the quorum and election ports, and only `clients` and
     /// tenants reach the client ports. `QuorumOnly` closes only the quorum and election ports, and `Disabled` writes no policy. The
-    /// default is `Strict`, and `QuorumOnly` for an ensemble that an operator up to 0.4.0 has run. Without this field, the operator
+    /// default is `Strict`, and `QuorumOnly` for an ensemble from before that default. Without this field, the operator
     /// writes no policy if another one already selects the members.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mode: Option<NetworkPolicyMode>,
     /// Use `mode` instead, which overrides this field. False means `QuorumOnly`. True means `Strict`, but a list in `clients` then
-    /// has to include the tenants, and without a list, an ensemble that an operator up to 0.4.0 has run admits all clients.
+    /// has to include the tenants, and without a list, an ensemble from before the default `Strict` admits all clients.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub enabled: Option<bool>,
     /// The pods and networks that may connect as clients in the mode `Strict`, beside the namespaces in `spec.tenants`. The default

@@ -1876,7 +1876,7 @@ spec:
                   enabled:
                     description: |-
                       Use `mode` instead, which overrides this field. False means `QuorumOnly`. True means `Strict`, but a list in `clients` then
-                      has to include the tenants, and without a list, an ensemble that an operator up to 0.4.0 has run admits all clients.
+                      has to include the tenants, and without a list, an ensemble from before the default `Strict` admits all clients.
                     nullable: true
                     type: boolean
                   mode:
@@ -4416,7 +4416,7 @@ spec:
                 type: object
               secretSessionPasswords:
                 description: |-
-                  Needed only for servers of 0.4.0, because later ones generate a secret by themselves. Whether the operator gives the members
+                  Needed only if `version` pins the previous release, whose servers generate no secret. Whether the operator gives the members
                   a secret for the passwords of sessions. Without a secret, a client that knows the id of a session can take it over. A change
                   takes three rolling restarts, and ends no session.
                 type: boolean

@@ -105,7 +105,7 @@ pub(crate) const TABLE: &[(Topic, &[Key])] = &[
         text("clientPortAddress").or("0.0.0.0").parsed(),
         number("clientPortListenBacklog", ANY, INT).or("-1").parsed().spec(Within(1, 65_535)),
         flag("autoSessionSecret").or("true").spec(Plain)
-            .own("With `false` on any member, the ensemble gives out the [session passwords](server.md#session-passwords) of Java ZooKeeper, and still accepts its own. Set it before a rollback to Java or to 0.4.0"),
+            .own("With `false` on any member, the ensemble gives out the [session passwords](server.md#session-passwords) of Java ZooKeeper, and still accepts its own. Set it before a rollback to Java"),
         flag("clientTcpKeepAlive").or("false").spec(Plain),
         flag("emulate353TTLNodes").or("false").spec(Plain),
         flag("enforceQuota").or("false").spec(Plain),

@@ -94,7 +94,7 @@ pub(super) const NO_EFFECT: &[(&str, &[&str])] = &[
     ),
     ("the server always checks the order of transactions", &["skipTxnZxidCheck"]),
     (
-        "this server limits the answer of each multiRead by itself, see docs/reference/compatibility.md",
+        "this server limits the answer of each multiRead by itself, see docs/reference/java.md",
         &["multiRead.maxOps", "multiRead.maxResponseBytes"],
     ),
     (

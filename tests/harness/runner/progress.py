@@ -22,8 +22,8 @@ OF_BENCHMARKS = re.compile(r"bench/[^/]+")
 OF_EVERYTHING = ("tests/repo/docs", "tests/repo/lints", "tests/repo/tidy")
 # These variables change what a test proves.
 SETTINGS = re.compile(r"(ZK|ZKE_JVM|SIM|PLANNER|BACKUP)_.*|E2E_KUBE.*|SCENARIO|UPDATE_GOLDEN|CHART_SNAPSHOTS")
-# Runs write into it.
-COUNTS = "docs/reference/compatibility.md"
+# Runs write into them.
+COUNTS = ("docs/reference/compatibility.md", "tests/clients/acceptance/SKIPPED.md")
 # A pattern or a variable in place of a name.
 ANY_PAGE = re.compile(rb'[*}"]\.md"')
 
@@ -93,7 +93,7 @@ class Sources:
         texts = [self.files[name] for name in files if not is_document(name)]
         modules = {name.decode() for text in texts for name in re.findall(rb"zkharness\.(\w+)", text)}
         text = b"\n".join([*texts, *(self.files.get(f"tests/harness/zkharness/{module}.py", b"") for module in modules)])
-        documents = [name for name in self.files if is_document(name) and name != COUNTS]
+        documents = [name for name in self.files if is_document(name) and name not in COUNTS]
         return documents if ANY_PAGE.search(text) else [name for name in documents if f'{PurePosixPath(name).name}"'.encode() in text]
 
     def of(self, test: str) -> str:

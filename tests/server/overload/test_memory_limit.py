@@ -1,12 +1,14 @@
 """Members under a limit that the kernel enforces, with a full tree and default settings."""
 
 import contextlib
+import itertools
 import json
+import subprocess
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from urllib.error import HTTPError
-from urllib.request import urlopen
+from urllib.request import Request, urlopen
 
 import pytest
 from zkharness import wire
@@ -15,7 +17,7 @@ from zkharness.clients import assert_no_digest_mismatch
 from zkharness.load import Load, faultless
 from zkharness.ports import free_port
 from zkharness.relay import NarrowLink
-from zkharness.servers import OURS, Ensemble, Member, binary
+from zkharness.servers import OURS, Ensemble, Member, binary, server_binary
 
 pytestmark = [pytest.mark.full, pytest.mark.timeout(900)]
 LIMIT_MIB = 256
@@ -100,4 +102,73 @@ def test_reports_and_connections_that_do_not_fit_are_refused(tmp_path: Path) -> 
                 stack.enter_context(contextlib.closing(wire.Connection(member.port, 600_000)))
                 connections += 1
         assert 2000 < connections <= LIMIT_MIB * 8 and member.word("ruok") == "imok"
+    member.kill()
+
+
+class Administered:
+    """A standalone server with an admin port and a token."""
+
+    def __init__(self, folder: Path) -> None:
+        self.port = free_port()
+        (folder / "token").write_text("token")
+        admin = {"admin.enableServer": "true", "admin.serverPort": self.port, "admin.actsTokenFile": folder / "token", "admin.rateLimiterIntervalInMS": 0}
+        self.member = Member(folder, OURS, settings=SETTINGS | admin)
+
+    def ask(self, path: str, body: bytes | None = None) -> str:
+        try:
+            with urlopen(Request(f"http://127.0.0.1:{self.port}{path}", body, {"Authorization": "Bearer token"}), timeout=100) as answer:
+                return answer.read().decode()
+        except HTTPError as refusal:
+            return refusal.read().decode()
+
+    @contextlib.contextmanager
+    def filled(self, batches: Iterator[list[bytes]]) -> Iterator[wire.Connection]:
+        """Sends multis of these creates until one is refused. The block may then take no more than a tenth of the limit."""
+        with limited(self.member), contextlib.closing(wire.Connection(self.member.port, 600_000, reply_timeout_s=60)) as connection:
+            while self.member.metrics()["zk_memory_full"] == "0":
+                connection.call("multi", wire.multi(("create", create) for create in next(batches)))
+            before = self.member.peak_mib()
+            yield connection
+            assert self.member.peak_mib() - before < LIMIT_MIB / 10
+        self.member.kill()
+
+
+def test_snapshots_of_many_different_acls_are_written_and_checked_in_parts(tmp_path: Path) -> None:
+    def with_own_acl(number: int) -> bytes:
+        return wire.create(f"/n-{number}", b"", entries=[(31, "digest", f"user-{number}-{entry}:{'x' * 28}") for entry in range(100)])
+
+    server = Administered(tmp_path)
+    with server.filled([with_own_acl(batch * 100 + number) for number in range(100)] for batch in itertools.count()) as connection:
+        for _ in range(4):
+            connection.call("setData", wire.set_data("/", b""))
+            assert '"error" : null' in server.ask("/commands/snapshot?streaming=false")
+        subprocess.run([server_binary(), "purge", "--config", server.member.config], check=True)
+        assert len(list(server.member.log_folder.glob("snapshot.*"))) == 3
+
+
+def test_the_largest_subtree_is_found_among_a_million_top_nodes(tmp_path: Path) -> None:
+    server = Administered(tmp_path)
+    large, small = wire.create("/large", bytes(10_000)), wire.create("/n-", b"", wire.SEQUENTIAL)
+    with server.filled(itertools.chain([[large]], itertools.repeat([small] * 5000))):
+        assert json.loads(server.ask("/insight", b'"largest_subtree"'))["Ok"]["path"] == "/large"
+
+
+def test_a_dump_of_long_ephemeral_paths_that_does_not_fit_is_refused(tmp_path: Path) -> None:
+    server = Administered(tmp_path)
+    with server.filled(itertools.repeat([wire.create("/" + "e" * 500, b"", wire.EPHEMERAL_SEQUENTIAL)] * 500)):
+        assert "raise the memory limit" in server.ask("/commands/dump")
+
+
+def test_sessions_that_clients_leave_open_are_bounded(tmp_path: Path) -> None:
+    member = Member(tmp_path, OURS, settings=SETTINGS | {"memory.limitBytes": "64Mi"}).start()
+    first, sessions = wire.Connection(member.port, 600_000), 1
+    with pytest.raises((wire.Closed, ConnectionError)):
+        while sessions < 10_000:
+            wire.Connection(member.port, 600_000).socket.close()
+            sessions += 1
+    assert sessions == 64 * 1024 // 8 and "fill their share of the memory limit" in member.log_tail()
+
+    resumed = wire.Connection(member.port, 600_000, first.session, first.password)
+    assert resumed.call("closeSession", b"").error == 0
+    assert wire.Connection(member.port, 600_000).call("exists", wire.path_watch("/")).error == 0
     member.kill()

@@ -97,7 +97,7 @@ fn a_purge_for_an_installation_keeps_the_newest_intact_snapshot_with_its_logs() 
     }
     assert!(store.purge_for_install(&|| true).expect("purged").is_empty());
 
-    crate::common::write(&disk, "snapshot.100000005", b"damaged");
+    write(&disk, "snapshot.100000005", b"damaged");
     let removed = store.purge_for_install(&|| false).expect("purged");
     let removed: Vec<_> = removed.iter().filter_map(|path| path.file_name()?.to_str()).collect();
     assert_eq!(removed, ["snapshot.100000001", "log.100000001"]);
