@@ -125,7 +125,7 @@ class Administered:
     def filled(self, batches: Iterator[list[bytes]]) -> Iterator[wire.Connection]:
         """Sends multis of these creates until one is refused. The block may then take no more than a tenth of the limit."""
         with limited(self.member), contextlib.closing(wire.Connection(self.member.port, 600_000, reply_timeout_s=60)) as connection:
-            while self.member.metrics()["zk_memory_full"] == "0":
+            while not json.loads(self.ask("/commands/member"))["memory"]["full"]:
                 connection.call("multi", wire.multi(("create", create) for create in next(batches)))
             before = self.member.peak_mib()
             yield connection
