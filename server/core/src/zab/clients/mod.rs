@@ -293,11 +293,6 @@ impl Clients {
                 self.reattached(session, true, out);
             }
         } else {
-            // The lost leader may have committed this write and not answered a sync before it. The commit confirms that sync,
-            // which would otherwise stay first in the queue and hide the write.
-            if self.parked.is_some() {
-                self.answer_syncs_before(session, txn, out);
-            }
             self.answer(session, txn, applied, out);
         }
 

@@ -51,9 +51,14 @@ impl Clients {
         });
     }
 
-    /// Answers the syncs that stand before the request of `txn`. The lost leader may have committed a write and not answered a
-    /// sync before it. That commit confirms the sync.
-    pub(super) fn answer_syncs_before(&mut self, session: SessionId, txn: &LoggedTxn, out: &mut dyn Sink) {
+    /// Answers the syncs that stand before the request of `txn`, which is applied next, after `applied`. The lost leader may have
+    /// committed a write and not answered a sync before it. That commit confirms the sync, which would otherwise stay first in the
+    /// queue and hide the write.
+    pub(crate) fn answer_syncs_before(&mut self, txn: &LoggedTxn, applied: Zxid, out: &mut dyn Sink) {
+        if self.parked.is_none() {
+            return;
+        }
+        let session = SessionId(txn.header.client_id);
         let Some(queue) = self.waiting.get_mut(&session) else { return };
         let Some(first_write) = queue.iter().position(WaitingRequest::awaits_txn) else { return };
         if queue[first_write].request.xid != txn.header.cxid {
@@ -64,10 +69,10 @@ impl Clients {
         // set `after`.
         for waiting in queue.range_mut(..first_write) {
             if let AwaitedResult::Turn { after, .. } = &mut waiting.awaited {
-                *after = Some(txn.header.zxid);
+                *after = Some(applied);
             }
         }
-        self.answer_session_in_turn(session, txn.header.zxid, out);
+        self.answer_session_in_turn(session, applied, out);
     }
 
     /// Puts what the lost leader has not answered before the deferred commands, and returns those requests by session and

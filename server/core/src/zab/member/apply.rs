@@ -105,7 +105,8 @@ impl Ctx<'_> {
             let mut tree = shared.tree.write();
             let mut watches = shared.watches.lock();
             for txn in ready {
-                // The reads that the client has sent before this write must not see it.
+                // The syncs and the reads that the client has sent before this write must precede its events, and not see it.
+                self.member.clients.answer_syncs_before(txn, tree.last_processed(), self.out);
                 if !mutant!("reads_see_later_write") {
                     self.start_reads(txn, &tree, &mut watches);
                 }
