@@ -115,7 +115,10 @@ impl SnapshotSink for Sorter<'_, '_, '_> {
 }
 
 fn too_large(most: usize) -> String {
-    format!("its log changes more than the {} MiB of memory that are free for that", most >> 20)
+    format!(
+        "its ACLs and the znodes that its log changes need more than the {} MiB of memory that are free for them: raise the memory limit",
+        most >> 20
+    )
 }
 
 /// Reads the newest intact snapshot in `folders`, and the log after it as far as that is intact. The changed nodes may have `most`

@@ -76,7 +76,7 @@ pub fn sizes(tree: &DataTree, asked: &SizesAsked, progress: &mut JobProgress<'_>
             nodes: 1,
             children: node.num_children() as u64,
             data_bytes: node.data_len() as u64,
-            memory_bytes: node.footprint(path) as u64,
+            memory_bytes: tree.footprint_of(path, node) as u64,
         };
         tally.total += size.by(asked.order);
         tally.open.push(OpenSubtree { path_len: path.len(), size });

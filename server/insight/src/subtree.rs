@@ -37,7 +37,7 @@ fn keeps(asked: &PastAsked, path: &str) -> bool {
 
 fn too_large(most: usize) -> String {
     format!(
-        "the subtree needs more than the {} MiB of memory that are free for it: name a deeper path",
+        "the subtree and the ACLs of that time need more than the {} MiB of memory that are free for them: name a deeper path, or raise the memory limit",
         most >> 20
     )
 }

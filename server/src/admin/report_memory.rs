@@ -78,12 +78,12 @@ impl ReportMemory {
             return Ok(ReportReservation { reserved: self.0.clone(), bytes });
         }
         let remedy = if bytes <= free {
-            "other callers have reports that use it: try again"
+            "the reports of other callers use too much of that, so try again"
         } else {
             "raise the memory limit"
         };
         Err(format!(
-            "this report needs about {} MiB of memory, and {} MiB are free for reports: {remedy}",
+            "this report needs about {} MiB of memory, and all reports together may take {} MiB: {remedy}",
             bytes.div_ceil(1 << 20),
             free >> 20
         ))

@@ -47,8 +47,8 @@ const CHUNKS_MAX: usize = 4;
 
 /// The snapshots on their way out, each with its chunks and old versions of nodes. With the token, no rate limit bounds them.
 static DOWNLOADS: Semaphore = Semaphore::const_new(4);
-/// Each upload may take all free memory.
-static UPLOADS: Semaphore = Semaphore::const_new(1);
+/// Each upload may take all free memory, so it holds this lock until its tree is installed or dropped.
+pub(super) static UPLOAD: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 
 /// How long the answer to `restore` waits until the server serves the restored database.
 const SERVES_AGAIN: Duration = Duration::from_secs(10);
@@ -330,11 +330,9 @@ async fn restore(
 
 /// Reads and checks an uploaded snapshot.
 pub(super) async fn receive(admin: &Admin, caller: &Caller, body: Body) -> Result<DataTree, String> {
-    let place = UPLOADS.try_acquire().map_err(|_| "another snapshot is being uploaded: try again")?;
     let (sender, receiver) = mpsc::channel::<io::Result<Bytes>>(CHUNKS_MAX);
     let headroom = SnapshotHeadroom::of(admin);
     let reading = spawn_blocking(move || {
-        let _place = place;
         read_uploaded_snapshot(Incoming { receiver, chunk: Bytes::new() }, headroom.builder())
     });
     let mut chunks = body.into_data_stream();
@@ -356,6 +354,7 @@ async fn take_in(
     ids: Option<Vec<Id>>,
     body: Body,
 ) -> Result<i64, RefusedTransfer> {
+    let _upload = UPLOAD.lock().await;
     // This saves the upload. The core decides, because clients can create nodes until then.
     let replaceable = |tree: &DataTree, ids: &[Id], rules: &Rules| tree.is_replaceable_by(tree, ids, rules);
     require_acls(admin, &admin.tree(), ids.clone(), replaceable, NOT_REPLACEABLE).await?;
@@ -390,7 +389,7 @@ fn read_uploaded_snapshot(from: Incoming, mut builder: BoundedBuilder) -> Result
     let builder = builder.finish()?;
     let tail = read.map_err(|e| e.to_string())?;
     let zxid = tail.last_processed.ok_or(
-        "the snapshot has no zxid: a server before 3.9 wrote it, or one with serializeLastProcessedZxid.enabled=false",
+        "the snapshot does not end with its zxid: it is cut short, or a server before 3.9 wrote it, or one with serializeLastProcessedZxid.enabled=false",
     )?;
     builder.finish(tail, zxid).map(DataTree::without_proof)
 }

@@ -73,7 +73,9 @@ impl ClientPort {
         let session = session.map(tracing::field::display);
         match reason {
             _ if is_usual => debug!(session, %remote, %reason, "client connection closed"),
-            CloseReason::BadLength { .. } => warn!(session, %remote, %reason, "client connection closed"),
+            CloseReason::BadLength { .. } | CloseReason::NoHeadroomForSessions(_) => {
+                warn!(session, %remote, %reason, "client connection closed")
+            }
             _ => info!(session, %remote, %reason, "client connection closed"),
         }
     }

@@ -133,17 +133,30 @@ class Administered:
         self.member.kill()
 
 
-def test_snapshots_of_many_different_acls_are_written_and_checked_in_parts(tmp_path: Path) -> None:
-    def with_own_acl(number: int) -> bytes:
-        return wire.create(f"/n-{number}", b"", entries=[(31, "digest", f"user-{number}-{entry}:{'x' * 28}") for entry in range(100)])
+def with_own_acls() -> Iterator[list[bytes]]:
+    """Batches of creates below /acls, each with an ACL that no other znode has."""
+    for first in itertools.count(step=100):
+        acls = ([(31, "digest", f"user-{number}-{entry}:{'x' * 28}") for entry in range(100)] for number in range(first, first + 100))
+        yield [wire.create("/acls/n-", b"", wire.SEQUENTIAL, acl) for acl in acls]
 
+
+def test_snapshots_of_many_different_acls_are_written_and_checked_in_parts(tmp_path: Path) -> None:
     server = Administered(tmp_path)
-    with server.filled([with_own_acl(batch * 100 + number) for number in range(100)] for batch in itertools.count()) as connection:
+    with server.filled(itertools.chain([[wire.create("/acls", b"")]], with_own_acls())) as connection:
         for _ in range(4):
             connection.call("setData", wire.set_data("/", b""))
             assert '"error" : null' in server.ask("/commands/snapshot?streaming=false")
         subprocess.run([server_binary(), "purge", "--config", server.member.config], check=True)
         assert len(list(server.member.log_folder.glob("snapshot.*"))) == 3
+
+
+def test_du_and_the_status_blame_the_subtree_whose_acls_fill_the_memory(tmp_path: Path) -> None:
+    server, first = Administered(tmp_path), [wire.create("/acls", b""), wire.create("/data", bytes(900_000))]
+    with server.filled(itertools.chain([first], with_own_acls())):
+        assert json.loads(server.ask("/insight", b'"largest_subtree"'))["Ok"]["path"] == "/acls"
+        sizes = subprocess.check_output([server_binary(), "du", "/acls", "--config", server.member.config, "-o", "json"])
+        counted = json.loads(server.ask("/commands/member"))["memory"]["data_bytes"]
+        assert json.loads(sizes)["subtrees"][0]["memory_bytes"] > 0.95 * counted
 
 
 def test_the_largest_subtree_is_found_among_a_million_top_nodes(tmp_path: Path) -> None:

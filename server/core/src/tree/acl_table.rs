@@ -124,6 +124,11 @@ impl AclTable {
         if id == AclId::OPEN { 0 } else { self.by_id.get(&id).map_or(0, |entry| entry.footprint) }
     }
 
+    /// The bytes of the list of `id` for each node that has it.
+    pub(super) fn share_of(&self, id: AclId) -> usize {
+        self.by_id.get(&id).map_or(0, |entry| entry.footprint / entry.uses.max(1) as usize)
+    }
+
     /// 0 for the open list.
     pub(super) fn checksum(&self, id: AclId) -> u64 {
         self.by_id.get(&id).map_or(0, |entry| entry.checksum)

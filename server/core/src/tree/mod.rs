@@ -217,6 +217,11 @@ impl DataTree {
         self.nodes.sums().footprint + self.acls.footprint()
     }
 
+    /// The part of [`Self::footprint`] that is due to `node`. The nodes with the same ACL share its bytes.
+    pub fn footprint_of(&self, path: &str, node: Node<'_>) -> usize {
+        node.footprint(path) + self.acls.share_of(node.meta().acl)
+    }
+
     /// What a node with this ACL would add to the table of ACLs.
     pub(crate) fn footprint_of_new(&self, acl: &[Acl]) -> usize {
         if self.acls.contains(acl) { 0 } else { footprint::acl_footprint(acl) }

@@ -21,7 +21,7 @@ pub(super) fn largest_subtree(tree: &DataTree) -> Option<LargestSubtree> {
             open.push((0, path.to_owned()));
         }
         if let Some((bytes, _)) = open.last_mut() {
-            *bytes += node.footprint(path);
+            *bytes += tree.footprint_of(path, node);
         }
         true
     });
