@@ -49,8 +49,8 @@ REQUESTS = [
     Request("open and close a session", {"op": "sessions"}, has_floor=True),
     Request("set of 500 kB", {"op": "set", **LARGE_VALUES}, has_floor=True),
 ]
-# The warm-up of a JVM takes all small requests in turn.
-WARM_UP = of_kinds("warm-up", "exists,get,get-watch,get-acl,multi-read,short-list,list,sync,set,create,delete,lock,multi")
+# A JVM compiles a method fully after many thousand calls, so its warm-up has many requests in flight.
+WARM_UP = Request("warm-up", {"op": "turns", "kinds": "exists,get,get-watch,get-acl,multi-read,short-list,list,sync,set,create,delete,lock,multi", "depth": 100, "sessions": 8})
 
 
 @dataclass(frozen=True)
@@ -65,7 +65,7 @@ class Way:
 
 def send(bench: Bench, target: Target, request: Request, options: dict[str, object], secs: float, lead_in: float = 0) -> Report:
     tree = {} if "keys" in request.options else {"tree": bench.arguments.znodes}
-    running = LOAD.start("run", [target], sessions=1, secs=secs, warm=lead_in, **request.options, **tree, **options)
+    running = LOAD.start("run", [target], secs=secs, warm=lead_in, **({"sessions": 1} | request.options | tree | options))
     return faultless(running.finish(), request.name)
 
 
