@@ -101,7 +101,8 @@ def protected(bench: Bench, servers: list[str]) -> None:
     users = bench.root / "jaas.conf"
     users.write_text(jaas(**{USER: PASSWORD}))
     bench.settings |= {"authProvider.1": "org.apache.zookeeper.server.auth.SASLAuthenticationProvider"}
-    bench.properties |= {"java.security.auth.login.config": users}
+    # In its default FIPS mode, the Java server refuses DIGEST-MD5.
+    bench.properties = {"java.security.auth.login.config": users, "zookeeper.fips-mode": "false"}
 
     followers = {server: filled_follower(bench, server) for server in servers}
     time_requests(bench, Way("SASL", followers, {"sasl": f"{USER}:{PASSWORD}"}))
@@ -114,6 +115,7 @@ def protected(bench: Bench, servers: list[str]) -> None:
         time_requests(bench, Way("proxy", followers | proxies))
 
     end_all()
+    bench.properties = {}
     authority = Authority(bench.empty_directory("keys"))
     secure = {server: filled_tls_follower(bench, server, authority) for server in servers}
     time_requests(bench, Way("TLS", secure, {"tls_ca": authority.trust["pem"]}))
