@@ -193,27 +193,6 @@ def test_the_configuration_has_no_client_addresses_behind_the_proxy(make_ensembl
         assert b";" in direct.get("/zookeeper/config")[0] and b";" not in behind.get("/zookeeper/config")[0]
 
 
-def test_large_requests_and_unread_answers_on_all_connections_take_little_memory(standalone, tmp_path):
-    def anonymous_mib():
-        return int(re.search(r"RssAnon:\s+(\d+)", Path(f"/proc/{proxy.pid}/status").read_text())[1]) / 1024
-
-    with Proxy(tmp_path, standalone.address) as proxy, contextlib.ExitStack() as stack:
-        connections = [stack.enter_context(connect(proxy)) for _ in range(100)]
-        with pytest.raises((wire.Closed, ConnectionError)):
-            wire.Connection(proxy.port)
-        connections[0].call("create", wire.create("/large", b""))
-        most = 0
-        for operation, body in (("setData", wire.set_data("/large", bytes(1_000_000))), ("getData", wire.path_watch("/large"))):
-            for connection in connections:
-                connection.send(operation, body)
-                most = max(most, anonymous_mib())
-            for connection in connections:
-                assert connection.receive().error == 0
-                most = max(most, anonymous_mib())
-        # The rest of the 20 MiB is the code of an optimised build.
-        assert most < 11
-
-
 def test_a_client_that_leaves_a_frozen_member_gets_another_one(make_ensemble, tmp_path):
     ensemble = make_ensemble([OURS] * 3, PATIENT).start()
     frozen = next(member for member in ensemble.members if member.mode() == "follower")

@@ -35,6 +35,7 @@ STAGE_OF = {
     # These measure the server, or their members elect another leader when they get no time to run.
     "server/tests/hostile": "alone",
     "tests/server/incidents/test_load.py": "alone",
+    "tests/clients/failover/test_proxy_memory.py": "alone",
     "tests/clients/applications": "alone",
     "tests/server/overload": "alone",
     "tests/operator/page": "alone",

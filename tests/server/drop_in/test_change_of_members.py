@@ -3,8 +3,10 @@
 import os
 import re
 import subprocess
+import time
 
 import pytest
+from hosts import SETTINGS as HOST_SETTINGS
 from hosts import Host, Hosts
 from restores import BACK_UP, PUT_BACK
 from zkharness import servers
@@ -56,6 +58,11 @@ class Site(Hosts):
     def leader(self):
         return wait_until(lambda: next((member for member in self.running() if member.mode() == "leader"), None), READY_TIMEOUT_S, "a leader")
 
+    def reconfig(self, command):
+        """The page asks for this wait after a start, and no status shows its end."""
+        time.sleep(HOST_SETTINGS["syncLimit"] * HOST_SETTINGS["tickTime"] / 1000)
+        self.leader().shell(command)
+
     def add(self, sid, present):
         """Follows "Add a host", whose example adds 4 to the members 1 to 3."""
         self.ports[sid] = (free_port(), free_port())
@@ -63,12 +70,12 @@ class Site(Hosts):
         assert "old" in self[sid].nodes()
 
         command = re.sub(r"--members server\.([123])=\S+", lambda found: found[0] if int(found[1]) in present else "", block("tasks/hosts.md", "--members"))
-        self.leader().shell(self.localized(command))
+        self.reconfig(self.localized(command))
         wait_until(lambda: self[sid].mode() == "follower", READY_TIMEOUT_S, "the new member votes")
         self.update_lists([*present, sid])
 
     def remove(self, sid, staying):
-        self.leader().shell(self.localized(block("tasks/hosts.md", "--remove")).replace("--remove 3", f"--remove {sid}"))
+        self.reconfig(self.localized(block("tasks/hosts.md", "--remove")).replace("--remove 3", f"--remove {sid}"))
         self.stop(sid)
         self.update_lists(staying)
         self.wait_ready(*staying)
