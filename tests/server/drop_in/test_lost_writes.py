@@ -160,6 +160,21 @@ def test_a_reconfig_counts_on_a_new_member_that_has_just_waited(tmp_path):
         assert b"server.2=" in members
 
 
+def test_a_reconfig_counts_on_a_restored_voter_that_has_just_started(tmp_path):
+    """Fault: the leader took the question at the voter's start for that of a resync too."""
+    with Hosts(tmp_path, OURS, settings={"reconfigEnabled": "true", "skipACL": "yes", "syncLimit": 100}) as hosts:
+        hosts.start()
+        hosts.write("old")
+        restarted, leaving = (member for member in hosts.members if member.mode() == "follower")
+        hosts.stop(restarted.sid)
+        hosts.run(f"{BACK_UP}; {MOVE_AWAY}; {PUT_BACK}", restarted.sid)
+        hosts.start(restarted.sid)
+
+        with client(restarted.address) as zk:
+            members, _ = zk.reconfig(joining=None, leaving=str(leaving.sid), new_members=None)
+        assert f"server.{leaving.sid}=".encode() not in members
+
+
 def test_an_intact_member_names_those_that_keep_it_from_a_quorum(tmp_path):
     with Hosts(tmp_path, OURS, split=True) as hosts:
         write_without_the_first(hosts, "new")

@@ -1,7 +1,7 @@
 //! Notifications in and out, whatever the role (upstream `FastLeaderElection.WorkerReceiver`).
 //!
 //! A *question* is a notification that asks for the vote of its receiver, and is no vote itself. A member
-//! asks before it quarantines its data.
+//! asks while it cannot vouch for its files, and before it quarantines its data.
 //!
 //! `version: 2` is upstream's format of a notification that carries the configuration.
 
@@ -14,7 +14,7 @@ use crate::effect::{Effect, Observation};
 use crate::election::{ElectionAction, Round, Vote};
 use crate::mutants::{mutant, mutate};
 use crate::plausible;
-use crate::recovery::history_report::{HistoryKind, HistoryReport};
+use crate::recovery::history_report::HistoryReport;
 use crate::recovery::vote_flag::VoteFlag;
 use crate::recovery::voter_replies::is_question;
 
@@ -97,12 +97,10 @@ impl Peer {
         notification: &Notification,
     ) {
         // The asker may give up its data because of the answer, so for a while no reconfiguration may rely on that data. While
-        // one is pending, the answer is unreliable, and allows nothing. A new member asks at its start, and has nothing to give up.
-        let is_empty = HistoryReport::read(notification)
-            .is_some_and(|report| report.kind == HistoryKind::Restored && !report.has_data());
+        // one is pending, the answer is unreliable, and allows nothing.
         if let RoleState::Leading(leader) = &mut self.role
             && is_question(notification)
-            && !is_empty
+            && !VoteFlag::KeepsData.is_in(notification)
             && self.member.members().seen.is_none()
         {
             leader.reconfig.record_resync_poll(from, parts.now.mono);
@@ -194,12 +192,16 @@ impl Peer {
         }
     }
 
+    /// See [`PendingAction::withdraws`].
+    fn withdraws(&self) -> bool {
+        self.running_action.as_ref().is_some_and(PendingAction::withdraws)
+    }
+
     fn answer(&self, asked: &Notification, mut vote: Vote, state: PeerState) -> Notification {
         // If this member lacks the leader's data, is about to leave or knows of a reconfiguration, the asker must not
         // quarantine its own data because of it.
-        // `withdraws`: the running admin action is a resync or a fence, which takes this member out of the ensemble.
-        let withdraws = self.running_action.as_ref().is_some_and(PendingAction::withdraws);
-        let unreliable = withdraws || self.serves() != Some(true) || self.member.members().seen.is_some();
+        let unreliable =
+            self.withdraws() || self.serves() != Some(true) || self.member.members().seen.is_some();
 
         // An answer without a zxid is unreliable too. Release 0.4.0 sends that form beside the flag.
         if unreliable && is_question(asked) {
@@ -316,6 +318,8 @@ impl Peer {
         // A member that follows or leads adds no report, because its history still grows.
         let notification =
             if self.serves().is_some() { notification } else { self.report_for(to).add_to(notification) };
+        let keeps_data = is_question(&notification) && !self.withdraws();
+        let notification = VoteFlag::KeepsData.add_if(keeps_data, notification);
         let notification = VoteFlag::Leaving.add_if(leaves, notification);
         let notification = VoteFlag::Unreliable.add_if(warns, notification);
         parts.out.emit(Effect::SendVote { to, notification });

@@ -18,6 +18,8 @@ pub(crate) enum VoteFlag {
     Leaving,
     /// The sender is new, and would use a generated secret for the passwords of sessions from the start.
     WantsSecret,
+    /// The sender asks without a plan to give up its data, for example at its first start. So a reconfiguration may count on it.
+    KeepsData,
 }
 
 impl VoteFlag {
@@ -27,6 +29,7 @@ impl VoteFlag {
             Self::Empty => b"#empty\n",
             Self::Leaving => b"#leaving\n",
             Self::WantsSecret => b"#wants-secret\n",
+            Self::KeepsData => b"#keeps-data\n",
         }
     }
 
