@@ -3,10 +3,8 @@
 import os
 import re
 import subprocess
-import time
 
 import pytest
-from hosts import SETTINGS as HOST_SETTINGS
 from hosts import Host, Hosts
 from restores import BACK_UP, PUT_BACK
 from zkharness import servers
@@ -59,8 +57,6 @@ class Site(Hosts):
         return wait_until(lambda: next((member for member in self.running() if member.mode() == "leader"), None), READY_TIMEOUT_S, "a leader")
 
     def reconfig(self, command):
-        """The page asks for this wait after a start, and no status shows its end."""
-        time.sleep(HOST_SETTINGS["syncLimit"] * HOST_SETTINGS["tickTime"] / 1000)
         self.leader().shell(command)
 
     def add(self, sid, present):
@@ -69,8 +65,7 @@ class Site(Hosts):
         self.new_host(sid, present, block("tasks/hosts.md", ":observer").replace("4", str(sid))).start()
         assert "old" in self[sid].nodes()
 
-        command = re.sub(r"--members server\.([123])=\S+", lambda found: found[0] if int(found[1]) in present else "", block("tasks/hosts.md", "--members"))
-        self.reconfig(self.localized(command))
+        self.reconfig(self.localized(block("tasks/hosts.md", "--add")))
         wait_until(lambda: self[sid].mode() == "follower", READY_TIMEOUT_S, "the new member votes")
         self.update_lists([*present, sid])
 

@@ -78,6 +78,10 @@ fn changed(present: &Membership, change: &ReconfigRequest<'_>, rules: &Rules) ->
     if present.is_hierarchical() {
         return Err("with groups and weights only a whole new list of members is possible".to_owned());
     }
+    // Clients may read their servers from these lines. If none has a client port, each member takes its own from `zoo.cfg`, and a port
+    // in the new line would override `clientPortAddress` there. Upstream demands one all the same.
+    let needs_client_port = present.members.values().any(|member| has_client_port(&member.line));
+
     let mut next = present.clone();
     for id in parts(change.leaving) {
         next.members.remove(&parse_id(id)?);
@@ -87,12 +91,16 @@ fn changed(present: &Membership, change: &ReconfigRequest<'_>, rules: &Rules) ->
         let id = parse_id(key.trim().rsplit('.').next().unwrap_or_default())?;
         let line = ServerLine::parse(line.trim(), rules.multi_address)
             .map_err(|why| format!("server.{id}: {why}"))?;
-        if line.client_addresses().next().is_none() {
+        if needs_client_port && !has_client_port(&line) {
             return Err(format!("server.{id}: a client port must follow, behind a semicolon"));
         }
         next.members.insert(id, Member::new(id, line));
     }
     Ok(next)
+}
+
+fn has_client_port(line: &ServerLine) -> bool {
+    line.client_addresses().next().is_some()
 }
 
 fn parts(list: Option<&str>) -> impl Iterator<Item = &str> {
@@ -163,6 +171,16 @@ mod tests {
             "5=e:1:2:participant;0.0.0.0:9",
         ];
         assert_eq!(judge(change, &[3, 5]), Ok(lines.map(str::to_owned).to_vec()));
+    }
+
+    /// Fault: the line had to name a client port, which opened a member whose `zoo.cfg` kept that port on its loopback address.
+    #[test]
+    fn a_member_joins_without_a_client_port_if_no_line_has_one() {
+        let present =
+            Configurations::only(Membership::parse("server.1=a:1:2\nserver.2=b:1:2").expect("valid"));
+        let change = ReconfigRequest { joining: Some("server.3=c:1:2"), ..ANY };
+        let next = judge_with(&present, change, &[1, 2], &Rules::default()).expect("it joins");
+        assert_eq!(next.last().map(String::as_str), Some("3=c:1:2:participant"));
     }
 
     #[test]
