@@ -283,6 +283,22 @@ groups:
           description: "{{ if gt $value 0.0 }}It expires in {{ $value | humanizeDuration }}{{ else }}It has expired{{ end }}. The server presents it for {{ $labels.port }} connections, which fail with an expired certificate."
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#certificateexpires
 
+      # On hosts, no operator watches the members, and the targets have no label `namespace`.
+      - alert: MemberUnreachable
+        expr: |
+          max by (namespace, ensemble, member, pod) (zk_ensemble_member_up) == 0
+          unless on (namespace, ensemble) zk_ensemble_rollout_phase{phase="Bootstrapping"} == 1
+          or ignoring (alertname) zkensemble:held{alertname="MemberUnreachable"}
+          or max by (ensemble, instance) (up{namespace=""} == 0 and on (job, ensemble) member_serving == 1)
+            unless on (namespace, ensemble) zkensemble:serving == 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: Member {{ or $labels.pod $labels.member $labels.instance }} of ZooKeeper ensemble {{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.ensemble }} does not answer.
+          description: The member is down or cut off. Rolling restarts and repairs may have to wait for it.
+          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#memberunreachable
+
       # --- These need the operator. The packages for hosts leave them out. ---
       - alert: WritesLost
         expr: |
@@ -409,19 +425,6 @@ groups:
           summary: Several members of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} report that they are the leader.
           description: The leader with the lower epoch has lost its quorum and has not stepped down. Check for a network partition.
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#splitleader
-
-      - alert: MemberUnreachable
-        expr: |
-          max by (namespace, ensemble, member, pod) (zk_ensemble_member_up) == 0
-          unless on (namespace, ensemble) zk_ensemble_rollout_phase{phase="Bootstrapping"} == 1
-          or ignoring (alertname) zkensemble:held{alertname="MemberUnreachable"}
-        for: 5m
-        labels:
-          severity: warning
-        annotations:
-          summary: Member {{ or $labels.pod $labels.member }} of ZooKeeper ensemble {{ $labels.namespace }}/{{ $labels.ensemble }} does not answer the operator.
-          description: The member is down, has no pod, or is cut off from the operator. Rollouts and repairs may wait for it.
-          runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#memberunreachable
 
       # The short range finds fast growth. The long one finds slow growth days ahead.
       - alert: MemoryWillFill

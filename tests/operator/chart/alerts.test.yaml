@@ -383,8 +383,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, namespace: "prod", ensemble: "zoo", member: "2" }
             exp_annotations:
-              summary: Member 2 of ZooKeeper ensemble prod/zoo does not answer the operator.
-              description: The member is down, has no pod, or is cut off from the operator. Rollouts and repairs may wait for it.
+              summary: Member 2 of ZooKeeper ensemble prod/zoo does not answer.
+              description: The member is down or cut off. Rolling restarts and repairs may have to wait for it.
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#memberunreachable
 
   - name: WritesRefused

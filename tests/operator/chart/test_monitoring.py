@@ -142,11 +142,11 @@ def start_with_admin_ports(ensemble):
     return [f"127.0.0.1:{port}" for port in ports]
 
 
-def test_the_rules_of_the_package_page_only_for_an_outage_on_hosts(make_ensemble):
+def test_the_rules_of_the_package_warn_of_one_member_and_page_for_an_outage_on_hosts(make_ensemble):
     """The last member serves reads, and then it ends too."""
     ensemble = make_ensemble([servers.OURS] * 3, {"readonlymode.enabled": "true"})
     addresses, samples = start_with_admin_ports(ensemble), []
-    for member, modes, expected in zip(ensemble.members, (("leader", "follower"), ("read-only",), (None,)), ([], ["QuorumLost"], ["QuorumLost"]), strict=True):
+    for member, modes, expected in zip(ensemble.members, (("leader", "follower"), ("read-only",), (None,)), (["MemberUnreachable"], ["QuorumLost"], ["QuorumLost"]), strict=True):
         member.stop()
         servers.wait_until(lambda modes=modes: servers.mode(ensemble[3].port) in modes, 30, f"the last member is {modes}")
         samples.append((time.time() + 30 * len(samples), {series: value for address in addresses for series, value in scrape(address, job="zookeeper").items()}))
