@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use jiff::{Timestamp, ZonedDateTime};
-use zk_plan::agent::{PORT, TASK_VARIABLE};
+use zk_plan::agent::{NAMESPACE_VARIABLE, PORT, TASK_VARIABLE};
 
 /// Arguments of `zk-operator agent`.
 #[derive(Clone, Debug, Args)]
@@ -12,6 +12,9 @@ pub struct AgentArgs {
     /// The task, as the operator writes it.
     #[arg(long, value_name = "JSON", env = TASK_VARIABLE)]
     pub task: String,
+    /// The namespace of this pod.
+    #[arg(long, env = NAMESPACE_VARIABLE)]
+    pub namespace: Option<String>,
     /// Address of /report.
     #[arg(long, value_name = "ADDRESS:PORT", default_value_t = format!("[::]:{PORT}"))]
     pub address: String,

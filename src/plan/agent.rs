@@ -10,6 +10,8 @@ use zk_crd::{BackupSpec, BackupStatus, RecoverySpec, TreeStatus, ZkEnsemble};
 
 /// The environment variable with the [`AgentTask`] in JSON.
 pub const TASK_VARIABLE: &str = "ZK_AGENT_TASK";
+/// The environment variable with the namespace in which the agent runs.
+pub const NAMESPACE_VARIABLE: &str = "ZK_AGENT_NAMESPACE";
 /// The port of `/report`.
 pub const PORT: u16 = 8080;
 /// Directories below [`AgentTask::root`]: the values of Secrets, a volume, and a second volume with logs.
@@ -24,6 +26,8 @@ pub const ORIGIN: &str = "origin.json";
 pub struct AgentTask {
     /// The name of the ensemble.
     pub ensemble: String,
+    /// The namespace of the ensemble. Only an agent in that namespace may work on the task.
+    pub namespace: Option<String>,
     /// The uid of the resource. It is part of the path of the backups, so that a new ensemble of the same name gets its own
     /// folder.
     pub uid: String,

@@ -169,6 +169,14 @@ def test_an_agent_goes_on_from_backups_of_format_1(single, tmp_path):
     assert [restored(tmp_path, zxid=early[0]), restored(tmp_path, time=at)] == [early[1], between[1]]
 
 
+def test_the_copy_of_an_agent_in_another_namespace_does_nothing(single, tmp_path):
+    """Fault: the copy that Velero makes read the members of the original, and wrote its backups."""
+    with single.backups(environment={"ZK_AGENT_NAMESPACE": "copy"}) as agent:
+        assert agent.process.wait(20) != 0
+    assert "is a copy of an agent in the namespace prod" in agent.log.read_text()
+    assert not folders(tmp_path)
+
+
 def test_members_need_the_token_and_keep_their_data(zoo):
     refused = [(path, body, "x", 401) for path, body in [("log?after=0x0", None), ("position", None), ("chroot", b""), ("seed", b"")]]
     for path, body, token, code in [*refused, ("seed", b"", "token", 409)]:

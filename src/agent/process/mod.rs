@@ -9,7 +9,7 @@ mod volume;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::Context as _;
+use anyhow::{Context as _, ensure};
 use axum::routing::get;
 use axum::{Json, Router};
 use parking_lot::Mutex;
@@ -33,10 +33,21 @@ const LIMITS: ConnectionTimeouts = ConnectionTimeouts {
 /// Works on the task until a signal stops the agent.
 ///
 /// # Errors
-/// The task cannot be read, or the port cannot be used.
+/// The task cannot be read or is that of another namespace, or the port cannot be used.
 pub async fn run(args: AgentArgs) -> anyhow::Result<()> {
     let task: AgentTask = serde_json::from_str(&args.task)
         .context("the task cannot be read: --agent-image must be the operator's image")?;
+
+    // A tool such as Velero copies the Deployment with its token and its credentials. The copy would read the members of the
+    // original, and write and delete its backups.
+    ensure!(
+        args.namespace == task.namespace,
+        "this pod is a copy of an agent in the namespace {}, and does nothing. The operator replaces it if this namespace has the ZkEnsemble {}. \
+         Otherwise delete its Deployment",
+        task.namespace.as_deref().unwrap_or_default(),
+        task.ensemble
+    );
+
     let listener = listen(&args.address).await.with_context(|| format!("{} cannot be used", args.address))?;
     let serve = |router| {
         zk_http::serve("agent port", listener, router, LIMITS, |socket, _, _| async { Ok((socket, ())) })

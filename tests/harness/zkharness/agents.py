@@ -14,6 +14,7 @@ from .ports import free_port
 from .s3 import KEYS
 from .servers import OURS, Ensemble, listens, logs, member_facts, server_binary, wait_until
 
+NAMESPACE = "prod"
 VOLUME = {"destinationPath": "/zk", "volume": {"claimName": "backups"}}
 
 
@@ -49,7 +50,8 @@ class Operated(Ensemble):
     @contextlib.contextmanager
     def agent(self, uid: str = "uid-1", environment: dict[str, str] | None = None, **job: object) -> Iterator["Agent"]:
         members = [["127.0.0.1", port] for port in self.admin_ports]
-        agent = Agent({"ensemble": self.name, "uid": uid, "members": members, "tls": False, "root": str(self.root), "job": job}, environment or {})
+        task = {"ensemble": self.name, "namespace": NAMESPACE, "uid": uid, "members": members, "tls": False, "root": str(self.root), "job": job}
+        agent = Agent(task, {"ZK_AGENT_NAMESPACE": NAMESPACE} | (environment or {}))
         try:
             yield agent
         finally:

@@ -15,7 +15,9 @@ use super::pod::{
     REVISION, SECRET_MODE, container_security_context, merge, revision_of_pod, security_context,
 };
 use super::{Component, DesiredState, Manifest, generated_secrets, labels};
-use crate::agent::{AgentJob, AgentTask, LOG_VOLUME, ORIGIN, PORT, SECRETS, TASK_VARIABLE, VOLUME};
+use crate::agent::{
+    AgentJob, AgentTask, LOG_VOLUME, NAMESPACE_VARIABLE, ORIGIN, PORT, SECRETS, TASK_VARIABLE, VOLUME,
+};
 use crate::layout::TOKEN_KEY;
 use crate::template::fnv::Fnv;
 use crate::template::secrets::{AUTHORITY, CERTIFICATE, quorum_authority_secret, quorum_secret};
@@ -97,6 +99,7 @@ fn task(desired_state: &DesiredState<'_>, job: &AgentJob) -> AgentTask {
 
     AgentTask {
         ensemble: ensemble.name().to_owned(),
+        namespace: ensemble.metadata.namespace.clone(),
         uid: ensemble.metadata.uid.clone().unwrap_or_default(),
         members: addresses.map(|address| (address.host, address.admin_port)).collect(),
         tls: !tls_files(desired_state).is_empty(),
@@ -162,6 +165,7 @@ fn environment(task: &AgentTask, added: &[EnvVar]) -> Vec<Value> {
     let escaped_task = json!(task).to_string().replace('$', "$$");
     let mut variables = vec![
         json!({ "name": TASK_VARIABLE, "value": escaped_task }),
+        json!({ "name": NAMESPACE_VARIABLE, "valueFrom": { "fieldRef": { "fieldPath": "metadata.namespace" } } }),
         // Otherwise glibc keeps the memory of one data tree for each thread that has built one.
         json!({ "name": "MALLOC_ARENA_MAX", "value": "1" }),
     ];
