@@ -1,7 +1,7 @@
 //! Decides what happens to an *orphaned* chroot: one that the ensemble has a record of, and that no `ZkNode` manages.
 //!
 //! Its passwords end only if a user has ended the access: by deleting the `ZkNode` or its namespace, or by removing its entry from
-//! `spec.tenants`. A `ZkNode` can also be absent after a restore or an uninstallation, or be out of the operator's sight. The
+//! `spec.tenants`. A `ZkNode` can also be absent after a restore into a new ensemble or an uninstallation, or be out of the operator's sight. The
 //! passwords stay then, and the status names the chroot. The [`Holder`] in the record tells these cases apart.
 //!
 //! No finalizer takes part, so no deletion waits for the operator or for the ensemble.
@@ -85,7 +85,9 @@ impl Evidence<'_> {
         }
 
         // The record comes from a backup or from an earlier installation, so its `ZkNode` may be about to be applied.
-        let is_from_here = |holder: &&Holder| holder.is_from(self.ensemble_uid(), self.installation);
+        let is_from_here = |holder: &&Holder| {
+            self.was_held_here(holder) && holder.installation.as_deref() == Some(self.installation)
+        };
         let Some(holder) = record.holder.as_ref().filter(is_from_here) else { return Treatment::Report };
 
         if self.is_crd_deleted {
@@ -108,8 +110,7 @@ impl Evidence<'_> {
         }
 
         // A restored record may name any namespace. It has been allowed here only if the record or the `ZkNode` shows that.
-        let was_held_here =
-            record.holder.as_ref().is_some_and(|holder| holder.ensemble_uid == self.ensemble_uid());
+        let was_held_here = record.holder.as_ref().is_some_and(|holder| self.was_held_here(holder));
         was_held_here || self.nodes_of(record).any(|node| node.owns_path() && claimant(node).name == *name)
     }
 
@@ -122,8 +123,14 @@ impl Evidence<'_> {
         })
     }
 
-    fn ensemble_uid(&self) -> &str {
-        self.ensemble.metadata.uid.as_deref().unwrap_or_default()
+    /// Whether the `ZkNode` of `holder` has used this ensemble.
+    ///
+    /// A restore in place gives the ensemble a new uid, and leaves its `ZkNode`s and tenants as they are. So if one is missing, a user
+    /// has ended that access since the backup, and the restore must not bring the password back.
+    fn was_held_here(&self, holder: &Holder) -> bool {
+        let restore = self.ensemble.spec.bootstrap.as_ref().and_then(|bootstrap| bootstrap.backup.as_ref());
+        let is_restored_in_place = restore.is_some_and(|restore| restore.replaces.is_some());
+        is_restored_in_place || self.ensemble.metadata.uid.as_ref() == Some(&holder.ensemble_uid)
     }
 }
 

@@ -123,6 +123,32 @@ fn a_password_ends_when_a_user_ends_the_access() {
     assert_eq!(treatment(None, with_node, &[]), Treatment::Revoke, "a stored record without a holder");
 }
 
+/// Fault: a restore in place brought back the passwords that had ended since the backup.
+#[test]
+fn a_restore_in_place_ends_a_password_again() {
+    let record = json!({
+        "path": "/team", "claimant": "a/app", "passwords": "valid",
+        "holder": { "name": "a/app", "uid": "1", "ensemble_uid": "before", "installation": "first" },
+    });
+    let treatment = |tenants: &[(&str, &str)], change: fn(&mut Evidence<'_>)| {
+        let mut ensemble = shared(tenants);
+        let backup = json!({ "source": { "destinationPath": "s3://backups" }, "replaces": "before" });
+        ensemble.spec.bootstrap = from_value(json!({ "backup": backup })).expect("a restore");
+
+        let nodes = [("a".to_owned(), Vec::new())].into();
+        let mut evidence =
+            Evidence { ensemble: &ensemble, installation: "first", nodes, is_crd_deleted: false };
+        change(&mut evidence);
+        evidence.treatment(&from_value(record.clone()).expect("a record"))
+    };
+
+    let team = [("a", "/team")];
+    assert_eq!(treatment(&team, with_node), Treatment::Managed);
+    assert_eq!(treatment(&team, |_| {}), Treatment::Revoke);
+    assert_eq!(treatment(&[], |evidence| evidence.nodes.clear()), Treatment::Revoke);
+    assert_eq!(treatment(&team, |evidence| evidence.nodes.clear()), Treatment::Report);
+}
+
 #[test]
 fn a_password_stays_if_its_resource_is_absent_for_another_reason() {
     let team = [("a", "/team")];
