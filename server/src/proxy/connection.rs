@@ -21,8 +21,6 @@ use crate::clock::Clock;
 use crate::net::log_limit::LogLimit;
 use crate::net::stream::{Stream, is_tls, try_read_plain};
 
-/// Bytes of one read.
-const CHUNK: usize = 16 << 10;
 /// The time for the first bytes of a client, and for a four-letter word.
 const WORD_LIMIT: Duration = Duration::from_secs(10);
 /// Members that a four-letter word tries.
@@ -233,7 +231,7 @@ impl Connection<'_> {
     }
 
     fn read_client(&mut self) -> io::Result<()> {
-        with_buffer(|buffer| {
+        with_buffer(self.relay.read_bytes_max(), |buffer| {
             match try_read_plain(&self.client, buffer) {
                 Ok(0) => return Err(io::ErrorKind::UnexpectedEof.into()),
                 Ok(_) => self.relay.client_sent(self.clock.now().mono, buffer),
@@ -247,7 +245,7 @@ impl Connection<'_> {
     fn read_member(&mut self) {
         let Some(member) = &mut self.member else { return };
         let now = self.clock.now().mono;
-        with_buffer(|buffer| match member.try_read_buf(buffer) {
+        with_buffer(self.relay.read_bytes_max(), |buffer| match member.try_read_buf(buffer) {
             Ok(0) => self.relay.member_lost(now, "the member closed it"),
             Ok(_) => {
                 if let Some((address, _)) = self.dialled.filter(|_| self.relay.awaits_handshake()) {
@@ -296,12 +294,13 @@ impl Connection<'_> {
     }
 }
 
-/// Lends the empty buffer that all connections share. The allocator would return a new one to the system after each read.
-fn with_buffer<T>(read: impl FnOnce(&mut BytesMut) -> T) -> T {
+/// Lends an empty buffer of this size, which all connections share. The allocator would return a new one to the system after each read.
+fn with_buffer<T>(bytes: usize, read: impl FnOnce(&mut BytesMut) -> T) -> T {
     thread_local! {
-        static BUFFER: RefCell<BytesMut> = RefCell::new(BytesMut::with_capacity(CHUNK));
+        static BUFFERS: RefCell<BTreeMap<usize, BytesMut>> = const { RefCell::new(BTreeMap::new()) };
     }
-    BUFFER.with_borrow_mut(|buffer| {
+    BUFFERS.with_borrow_mut(|by_size| {
+        let buffer = by_size.entry(bytes).or_insert_with(|| BytesMut::with_capacity(bytes));
         buffer.clear();
         read(buffer)
     })

@@ -22,6 +22,8 @@ const ALLOWANCE: usize = 16 << 10;
 /// Bytes of open requests that a connection may keep while the [`ProxyBudget`] has room.
 const WINDOW: usize = 2 << 20;
 const BUDGET: usize = 3 << 20;
+/// Bytes of one read while the [`ProxyBudget`] has room. A large value needs few system calls.
+const LARGE_READ: usize = 128 << 10;
 /// The time for a connect request, and the longest search for a first member.
 const OPEN_MS: u64 = 10_000;
 /// The longest wait for one member. A member lets a handshake wait 2 s for a leader.
@@ -30,7 +32,7 @@ const ATTEMPT_MS: u64 = 3_000;
 const FIRST_ATTEMPT_MS: u64 = 750;
 const PAUSE_MAX_MS: u64 = 200;
 
-/// The memory that all connections share for open requests and moving watches.
+/// The memory that all connections share for open requests, unsent answers and moving watches.
 #[derive(Clone, Debug)]
 pub struct ProxyBudget(Arc<Backlog>);
 
@@ -175,6 +177,11 @@ impl Relay {
         SessionId(self.session.as_ref().map_or(0, |session| session.request.session_id))
     }
 
+    /// The most bytes that the next read from either side may bring.
+    pub fn read_bytes_max(&self) -> usize {
+        if self.charge.backlog().is_full() { ALLOWANCE } else { LARGE_READ }
+    }
+
     pub fn reads_client(&self) -> bool {
         // Only more bytes bring an answer then.
         self.has_headroom() || self.requests.oldest_is_partial() && self.requests.unsent().is_empty()
@@ -241,6 +248,12 @@ impl Relay {
     pub fn member_sent(&mut self, now: Instant, bytes: &[u8]) {
         let attempt = self.attempt();
         self.asked = None;
+
+        // The rest of a packet needs no look, so it takes one copy less.
+        let (rest_of_packet, bytes) = bytes.split_at(self.passing.min(bytes.len()));
+        self.to_client.extend_from_slice(rest_of_packet);
+        self.passing -= rest_of_packet.len();
+
         self.received.extend_from_slice(bytes);
         while attempt.is_some() && self.attempt() == attempt && !self.received.is_empty() {
             match self.take_packet(now) {
@@ -430,7 +443,7 @@ impl Relay {
         let handoff = self.session.as_ref().and_then(|session| session.handoff.as_ref());
         let watches =
             handoff.map_or(0, |last| last.watches.len()) + self.received.len() + self.to_member.len();
-        self.charge.set(self.requests.bytes() + watches);
+        self.charge.set(self.requests.bytes() + self.to_client.len() + watches);
         if !self.has_headroom() && self.requests.oldest_is_partial() {
             self.requests.give_up_oldest();
         }
