@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
+use tokio::sync::Semaphore;
 use zk_core::Shared;
 use zk_core::client::ClientLimits;
 use zk_core::peer_status::{PeerStatus, Role};
@@ -152,9 +153,32 @@ fn files_in(directory: &Path) -> PathBuf {
     std::path::absolute(&files).unwrap_or(files)
 }
 
-/// When each command was last carried out: `admin.rateLimiterIntervalInMS` must pass between two.
-#[derive(Debug, Default)]
+/// Limits the snapshots and logs that pass through the admin port.
+#[derive(Debug)]
 pub struct Transfers {
+    /// When each command was last carried out: `admin.rateLimiterIntervalInMS` must pass between two.
     pub(super) snapshot: Mutex<Option<Instant>>,
     pub(super) restore: Mutex<Option<Instant>>,
+    /// The snapshots on their way out, each with its chunks and old versions of nodes. With the token, no rate limit bounds them.
+    pub(super) downloads: Arc<Semaphore>,
+    /// The segments of the log that callers have not taken yet.
+    pub(super) unsent_segments: Arc<Semaphore>,
+    /// Each upload may take all free memory, so it holds this lock until its tree is installed or dropped.
+    pub(super) upload: tokio::sync::Mutex<()>,
+}
+
+impl Default for Transfers {
+    fn default() -> Self {
+        const DOWNLOADS_MAX: usize = 4;
+        /// The second place is for the retry of a caller whose connection has stalled.
+        const UNSENT_SEGMENTS_MAX: usize = 2;
+
+        Self {
+            snapshot: Mutex::default(),
+            restore: Mutex::default(),
+            downloads: Arc::new(Semaphore::new(DOWNLOADS_MAX)),
+            unsent_segments: Arc::new(Semaphore::new(UNSENT_SEGMENTS_MAX)),
+            upload: tokio::sync::Mutex::default(),
+        }
+    }
 }

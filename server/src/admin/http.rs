@@ -16,7 +16,6 @@ use axum::http::header::{ALLOW, CONTENT_TYPE};
 use axum::http::{HeaderMap, HeaderName, Method, StatusCode};
 use axum::response::{Html, IntoResponse, Response};
 use axum::routing::get;
-use bytes::Bytes;
 use serde_json::json;
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
@@ -26,8 +25,8 @@ use zk_http::ConnectionTimeouts;
 use super::admin_actions::Caller;
 use super::authority::authority;
 use super::context::Admin;
+use super::guarded::guarded;
 use super::json::{Arguments, pretty};
-use super::report_memory::Report;
 use super::transfer::{self, Transfer, TransferRequest};
 use super::viewer::Viewer;
 use super::{admin_actions, commands, exposition, health, insight, operator, shed};
@@ -149,7 +148,7 @@ async fn command(
         let value = json!({ "command": null, "error": failure.to_string() });
         (StatusCode::INTERNAL_SERVER_ERROR, pretty(&value))
     });
-    let body = Bytes::from_owner(Report { text, _reservation: reservation });
+    let body = guarded(text, reservation);
     (status, [(CONTENT_TYPE, "application/json")], body).into_response()
 }
 

@@ -14,6 +14,7 @@ pub(crate) mod disk_view;
 mod environment;
 mod expiry;
 mod exposition;
+mod guarded;
 mod health;
 pub(crate) mod http;
 pub(crate) mod insight;

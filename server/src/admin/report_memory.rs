@@ -29,19 +29,6 @@ impl Drop for ReportReservation {
     }
 }
 
-/// The answer to a command, which keeps its reservation until the caller has taken it.
-#[derive(Debug)]
-pub(crate) struct Report {
-    pub(crate) text: String,
-    pub(crate) _reservation: Option<ReportReservation>,
-}
-
-impl AsRef<[u8]> for Report {
-    fn as_ref(&self) -> &[u8] {
-        self.text.as_bytes()
-    }
-}
-
 /// `word` is the four-letter word of a report. The others have a size that does not grow.
 fn estimate(word: &str, shared: &Shared, connections: usize) -> usize {
     match word {

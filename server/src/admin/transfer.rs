@@ -18,7 +18,7 @@ use bytes::{Buf, Bytes};
 use futures::{StreamExt, stream};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 use tracing::{info, warn};
@@ -44,11 +44,6 @@ const NEEDS_TOKEN: &str = "Not authorized: this command needs the token of admin
 
 /// Chunks between the database and the connection, each of 256 KiB or one node.
 const CHUNKS_MAX: usize = 4;
-
-/// The snapshots on their way out, each with its chunks and old versions of nodes. With the token, no rate limit bounds them.
-static DOWNLOADS: Semaphore = Semaphore::const_new(4);
-/// Each upload may take all free memory, so it holds this lock until its tree is installed or dropped.
-pub(super) static UPLOAD: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 
 /// How long the answer to `restore` waits until the server serves the restored database.
 const SERVES_AGAIN: Duration = Duration::from_secs(10);
@@ -245,7 +240,7 @@ async fn stream_out(
     caller: &Caller,
     ids: Option<Vec<Id>>,
 ) -> Result<Response, RefusedTransfer> {
-    let place = DOWNLOADS.try_acquire().map_err(|_| {
+    let place = admin.transfers.downloads.clone().try_acquire_owned().map_err(|_| {
         RefusedTransfer::new(
             StatusCode::SERVICE_UNAVAILABLE,
             "too many snapshots are being downloaded: try again",
@@ -354,7 +349,7 @@ async fn take_in(
     ids: Option<Vec<Id>>,
     body: Body,
 ) -> Result<i64, RefusedTransfer> {
-    let _upload = UPLOAD.lock().await;
+    let _upload = admin.transfers.upload.lock().await;
     // This saves the upload. The core decides, because clients can create nodes until then.
     let replaceable = |tree: &DataTree, ids: &[Id], rules: &Rules| tree.is_replaceable_by(tree, ids, rules);
     require_acls(admin, &admin.tree(), ids.clone(), replaceable, NOT_REPLACEABLE).await?;

@@ -4,6 +4,7 @@ use std::fmt::Write;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 use zk_core::client::is_four_letter_word;
@@ -11,7 +12,7 @@ use zk_core::peer_status::{PeerStatus, Role};
 use zk_core::watch::{by_path, by_session};
 
 use super::environment::environment;
-use super::report_memory::Report;
+use super::guarded::guarded;
 use super::viewer::Viewer;
 use super::{
     Admin, FULL_VERSION, NOT_SERVING, disk_view, expiry, java_double, keeper_words, monitor, trace_mask,
@@ -65,13 +66,11 @@ fn foreign(bytes: [u8; 4]) -> Option<&'static str> {
 static REPORTS: Semaphore = Semaphore::const_new(8);
 
 /// The answer to `word`. `mask` is what followed `stmk`.
-pub(crate) async fn answer(admin: &Arc<Admin>, word: &'static str, mask: i64, caller: IpAddr) -> Report {
+pub(crate) async fn answer(admin: &Arc<Admin>, word: &'static str, mask: i64, caller: IpAddr) -> Bytes {
     let is_allowed = admin.config.live.get().words.allows(word);
     match is_allowed.then(|| admin.reserve_for_report(word)).transpose() {
-        Ok(reservation) => Report { text: text(admin, word, mask, caller).await, _reservation: reservation },
-        Err(refusal) => {
-            Report { text: format!("{word} is not executed because {refusal}.\n"), _reservation: None }
-        }
+        Ok(reservation) => guarded(text(admin, word, mask, caller).await, reservation),
+        Err(refusal) => format!("{word} is not executed because {refusal}.\n").into(),
     }
 }
 

@@ -12,7 +12,7 @@ use axum::http::StatusCode;
 use bytes::Bytes;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use tokio::sync::{Mutex, Semaphore, SemaphorePermit};
+use tokio::sync::Mutex;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 use tracing::info;
@@ -22,6 +22,7 @@ use zk_store::log_segment::{self, Bookmark, WantedRange};
 
 use super::refusal::{Authorized, OperatorRefusal, require_serving};
 use crate::admin::admin_actions::Caller;
+use crate::admin::guarded::guarded;
 use crate::clock::wall_ms;
 use crate::disk::store_config::store_config;
 use crate::net::log_limit::LogLimit;
@@ -32,8 +33,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The end of the last segment. The lock also limits the reads to one at a time.
 static BOOKMARK: Mutex<Option<Bookmark>> = Mutex::const_new(None);
-/// The segments that callers have not taken yet. The second place is for the retry of a caller whose connection has stalled.
-static UNSENT: Semaphore = Semaphore::const_new(2);
 /// The agent of a backup asks all the time, so each caller gets one line in ten minutes.
 static LINES: LogLimit = LogLimit::new(Duration::from_secs(600));
 
@@ -42,23 +41,18 @@ pub(super) struct Arguments {
     after: zk_member_api::Zxid,
 }
 
-struct UnsentSegment {
-    bytes: Vec<u8>,
-    _place: SemaphorePermit<'static>,
-}
-
-impl AsRef<[u8]> for UnsentSegment {
-    fn as_ref(&self) -> &[u8] {
-        &self.bytes
-    }
-}
-
 pub(super) async fn segment(
     Authorized(admin): Authorized,
     Extension(caller): Extension<Caller>,
     Query(Arguments { after }): Query<Arguments>,
 ) -> Result<Bytes, OperatorRefusal> {
-    let place = UNSENT.acquire().await.map_err(OperatorRefusal::unavailable)?;
+    let place = admin
+        .transfers
+        .unsent_segments
+        .clone()
+        .acquire_owned()
+        .await
+        .map_err(OperatorRefusal::unavailable)?;
     let mut kept = BOOKMARK.lock().await;
     require_serving(&admin).await?;
     let until = admin.shared.tree.read().last_processed();
@@ -77,7 +71,7 @@ pub(super) async fn segment(
             OperatorRefusal(StatusCode::GONE, format!("the logs do not continue after {after}"))
         })?;
         *kept = segment.end.or(bookmark);
-        Ok(Bytes::from_owner(UnsentSegment { bytes: segment.bytes, _place: place }))
+        Ok(guarded(segment.bytes, place))
     });
     read.await.map_err(OperatorRefusal::unavailable)?
 }

@@ -15,7 +15,7 @@ use zk_jute::epochs::skip_epochs;
 
 use super::refusal::{Authorized, OperatorRefusal};
 use crate::admin::admin_actions::Caller;
-use crate::admin::transfer::{UPLOAD, receive};
+use crate::admin::transfer::receive;
 
 /// Epochs that are left to each earlier restore that the caller knows of, however little time has passed since.
 const EPOCHS_OF_A_RESTORE: i64 = 10;
@@ -43,7 +43,7 @@ pub(super) async fn install(
     body: Body,
 ) -> Result<Json<Value>, OperatorRefusal> {
     let conflict = |why: &str| OperatorRefusal(StatusCode::CONFLICT, why.to_owned());
-    let _upload = UPLOAD.lock().await;
+    let _upload = admin.transfers.upload.lock().await;
     if !admin.status_sample().await.peer_status.no_history || admin.config.following.is_some() {
         return Err(conflict(
             "this member has data, or follows another ensemble: restore into a new ensemble",
