@@ -15,7 +15,7 @@ use crate::config::{Membership, reconfig};
 use crate::tree::DataTree;
 
 /// Why a member of an ensemble refuses [`AdminAction::Restore`], and what to do instead.
-pub const NOT_IN_ENSEMBLE: &str = "an ensemble is restored by its files: stop all members, give each the snapshot as version-2/snapshot and nothing \
+pub const NOT_IN_ENSEMBLE: &str = "an ensemble is restored by its files: stop all members, give each the snapshot as version-2/snapshot.0 and nothing \
                                    else there, and start them";
 
 /// Why a member refuses [`AdminAction::Restore`] to its `caller`, and what to do instead.

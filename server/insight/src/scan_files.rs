@@ -69,7 +69,9 @@ impl Changed {
 struct Ephemerals<'a, 'p>(&'a mut Changed, &'a mut JobProgress<'p>);
 
 impl SnapshotSink for Ephemerals<'_, '_> {
-    fn head(&mut self, _head: SnapshotHead) {}
+    fn head(&mut self, _head: SnapshotHead) -> Result<(), String> {
+        Ok(())
+    }
 
     fn node(&mut self, node: SnapshotNode<'_>) -> Result<(), String> {
         if self.0.sessions.contains(&node.stat.ephemeral_owner) {
@@ -88,15 +90,19 @@ struct Sorter<'a, 't, 'p> {
     progress: &'a mut JobProgress<'p>,
 }
 
+impl Sorter<'_, '_, '_> {
+    fn check_size(&self) -> Result<(), String> {
+        let fits = self.changed.bytes + self.builder.footprint() <= self.most;
+        if fits { Ok(()) } else { Err(too_large(self.most)) }
+    }
+}
+
 impl SnapshotSink for Sorter<'_, '_, '_> {
-    fn head(&mut self, head: SnapshotHead) {
-        // Beyond the bound, the first node ends the reading.
-        if self.changed.bytes + self.builder.footprint() > self.most {
-            return;
-        }
+    fn head(&mut self, head: SnapshotHead) -> Result<(), String> {
         self.acls.extend(head.acls.iter().map(|(number, acl)| (*number, acl_sum(acl))));
         self.acls.insert(-1, acl_sum(&[Acl::open()]));
-        self.builder.head(SnapshotHead { sessions: Vec::new(), ..head });
+        self.builder.head(SnapshotHead { sessions: Vec::new(), ..head })?;
+        self.check_size()
     }
 
     fn node(&mut self, node: SnapshotNode<'_>) -> Result<(), String> {
@@ -107,9 +113,7 @@ impl SnapshotSink for Sorter<'_, '_, '_> {
             let acl = || self.acls.get(&node.acl).copied().unwrap_or(0);
             self.tally.add(&node.path, node.data.as_deref(), acl, &node.stat);
         }
-        if self.changed.bytes + self.builder.footprint() > self.most {
-            return Err(too_large(self.most));
-        }
+        self.check_size()?;
         self.progress.step("a snapshot").then_some(()).ok_or_else(String::new)
     }
 }

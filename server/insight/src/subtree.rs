@@ -73,12 +73,17 @@ impl<'a, 'r, 'p> SubtreeLoader<'a, 'r, 'p> {
     }
 }
 
+impl SubtreeLoader<'_, '_, '_> {
+    fn step(&mut self) -> Result<(), String> {
+        let goes_on = self.progress.step("a snapshot") && self.builder.footprint() <= self.most;
+        if goes_on { Ok(()) } else { Err("the reading was stopped".to_owned()) }
+    }
+}
+
 impl SnapshotSink for SubtreeLoader<'_, '_, '_> {
-    fn head(&mut self, head: SnapshotHead) {
-        // Beyond the bound, the first node ends the reading.
-        if self.builder.footprint() <= self.most {
-            self.builder.head(SnapshotHead { sessions: Vec::new(), ..head });
-        }
+    fn head(&mut self, head: SnapshotHead) -> Result<(), String> {
+        self.builder.head(SnapshotHead { sessions: Vec::new(), ..head })?;
+        self.step()
     }
 
     fn node(&mut self, node: SnapshotNode<'_>) -> Result<(), String> {
@@ -89,8 +94,7 @@ impl SnapshotSink for SubtreeLoader<'_, '_, '_> {
         if keeps(self.asked, &node.path) {
             self.builder.node(node)?;
         }
-        let goes_on = self.progress.step("a snapshot") && self.builder.footprint() <= self.most;
-        if goes_on { Ok(()) } else { Err("the reading was stopped".to_owned()) }
+        self.step()
     }
 }
 
@@ -115,10 +119,11 @@ impl<'a> Subtree<'a> {
         progress: &mut JobProgress<'_>,
     ) -> Reply<PastSubtree> {
         let mut loader = SubtreeLoader::new(asked, most, progress);
-        loader.head(tree.head());
-        tree.visit_nodes(&mut |node| {
-            loader.node(node.clone()).map_or(ControlFlow::Break(()), ControlFlow::Continue)
-        });
+        if loader.head(tree.head()).is_ok() {
+            tree.visit_nodes(&mut |node| {
+                loader.node(node.clone()).map_or(ControlFlow::Break(()), ControlFlow::Continue)
+            });
+        }
         loader.check()?;
         Ok(loader
             .finish(tree.last_processed())

@@ -21,8 +21,8 @@ pub trait SnapshotSource {
 
 /// A database under construction.
 pub trait SnapshotSink {
-    /// Called first, once for each part of the head.
-    fn head(&mut self, head: SnapshotHead);
+    /// Called first, once for each part of the head. An error ends the reading.
+    fn head(&mut self, head: SnapshotHead) -> Result<(), String>;
     /// Called for every node in file order. An error text says what is wrong with the node (no parent, unknown ACL).
     fn node(&mut self, node: SnapshotNode<'_>) -> Result<(), String>;
 }

@@ -58,7 +58,7 @@ pub fn decode_snapshot(bytes: &Bytes, zxid: Zxid) -> Result<DataTree, String> {
         decoder.push(chunk);
         while let Some(chunk) = decoder.next().map_err(|error| error.to_string())? {
             match chunk {
-                SnapshotChunk::Head(head) => builder.head(head),
+                SnapshotChunk::Head(head) => builder.head(head)?,
                 SnapshotChunk::Node(node) => builder.node(node)?,
                 SnapshotChunk::End => complete = true,
             }

@@ -93,11 +93,8 @@ fn check_size(bytes: usize, most: usize) -> Result<(), String> {
 }
 
 impl SnapshotSink for BoundedBuilder {
-    fn head(&mut self, head: SnapshotHead) {
-        // Beyond the bound, the first node ends the reading.
-        if self.check().is_ok() {
-            self.builder.head(head);
-        }
+    fn head(&mut self, head: SnapshotHead) -> Result<(), String> {
+        self.builder.head(head).and_then(|()| self.check())
     }
 
     fn node(&mut self, node: SnapshotNode<'_>) -> Result<(), String> {

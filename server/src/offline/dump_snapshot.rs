@@ -168,7 +168,7 @@ impl Printer<'_> {
 }
 
 impl SnapshotSink for Printer<'_> {
-    fn head(&mut self, head: SnapshotHead) {
+    fn head(&mut self, head: SnapshotHead) -> Result<(), String> {
         self.sessions.extend(head.sessions.into_iter().map(|(id, timeout)| (id, (Some(timeout), 0))));
         for (number, list) in head.acls {
             let line = match self.as_json {
@@ -178,6 +178,7 @@ impl SnapshotSink for Printer<'_> {
             self.line(&line);
             self.acls.insert(number, list.to_vec());
         }
+        Ok(())
     }
 
     fn node(&mut self, node: SnapshotNode<'_>) -> Result<(), String> {

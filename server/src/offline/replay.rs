@@ -28,9 +28,9 @@ pub(super) struct OfflineLoader {
 }
 
 impl SnapshotSink for OfflineLoader {
-    fn head(&mut self, head: SnapshotHead) {
+    fn head(&mut self, head: SnapshotHead) -> Result<(), String> {
         self.acls.extend(head.acls.iter().map(|(number, _)| *number));
-        self.builder.head(head);
+        self.builder.head(head)
     }
 
     fn node(&mut self, node: SnapshotNode<'_>) -> Result<(), String> {

@@ -85,9 +85,10 @@ pub(super) fn depth(path: &str) -> usize {
 }
 
 impl SnapshotSink for SizedTree {
-    fn head(&mut self, head: SnapshotHead) {
+    fn head(&mut self, head: SnapshotHead) -> Result<(), String> {
         self.acls.extend(head.acls);
         self.acls.insert(OPEN_ACL, Arc::new([Acl::open()]));
+        Ok(())
     }
 
     fn node(&mut self, node: SnapshotNode<'_>) -> Result<(), String> {

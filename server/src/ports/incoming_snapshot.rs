@@ -45,7 +45,7 @@ impl IncomingSnapshot {
         self.decoder.push(chunk);
         let rest = loop {
             match self.decoder.next().map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))? {
-                Some(SnapshotChunk::Head(head)) => self.loader.head(head),
+                Some(SnapshotChunk::Head(head)) => self.loader.head(head).map_err(io::Error::other)?,
                 Some(SnapshotChunk::Node(node)) => self.loader.node(node).map_err(io::Error::other)?,
                 Some(SnapshotChunk::End) => break Some(self.decoder.take_rest()),
                 None => break None,

@@ -19,9 +19,10 @@ struct TreeSnapshot {
 }
 
 impl SnapshotSink for TreeSnapshot {
-    fn head(&mut self, head: SnapshotHead) {
+    fn head(&mut self, head: SnapshotHead) -> Result<(), String> {
         self.head.sessions.extend(head.sessions);
         self.head.acls.extend(head.acls);
+        Ok(())
     }
 
     fn node(&mut self, node: SnapshotNode<'_>) -> Result<(), String> {

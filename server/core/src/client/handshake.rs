@@ -119,7 +119,7 @@ impl ClientConn {
     fn require_headroom_for_session(&self) -> Result<(), CloseReason> {
         let bytes_max = self.shared.memory.read().sessions;
         let tree = self.shared.tree.read();
-        if tree.footprint() - tree.footprint_without_sessions() >= bytes_max {
+        if tree.footprint_of_sessions() >= bytes_max {
             return Err(CloseReason::NoHeadroomForSessions(tree.sessions().len()));
         }
         Ok(())

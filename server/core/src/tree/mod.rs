@@ -209,12 +209,12 @@ impl DataTree {
 
     /// Bytes of memory that the nodes, their ACLs and the sessions take.
     pub fn footprint(&self) -> usize {
-        self.footprint_without_sessions() + self.sessions.len() * footprint::SESSION
+        self.nodes.sums().footprint + self.acls.footprint() + self.footprint_of_sessions()
     }
 
-    /// The part of [`Self::footprint`] that the guard can refuse. [`crate::config::MemoryBudget::sessions`] bounds the rest.
-    pub fn footprint_without_sessions(&self) -> usize {
-        self.nodes.sums().footprint + self.acls.footprint()
+    /// The part of [`Self::footprint`] that [`crate::config::MemoryBudget::sessions`] bounds. The guard bounds the rest.
+    pub fn footprint_of_sessions(&self) -> usize {
+        self.sessions.len() * footprint::SESSION
     }
 
     /// The part of [`Self::footprint`] that is due to `node`. The nodes with the same ACL share its bytes.

@@ -167,7 +167,7 @@ impl TreeBuilder {
 }
 
 impl SnapshotSink for TreeBuilder {
-    fn head(&mut self, head: SnapshotHead) {
+    fn head(&mut self, head: SnapshotHead) -> Result<(), String> {
         for (session, timeout_ms) in head.sessions {
             self.tree.add_session(session, timeout_ms);
         }
@@ -178,6 +178,7 @@ impl SnapshotSink for TreeBuilder {
                 Arc::make_mut(&mut self.tree.acls).release(older);
             }
         }
+        Ok(())
     }
 
     fn node(&mut self, node: SnapshotNode<'_>) -> Result<(), String> {

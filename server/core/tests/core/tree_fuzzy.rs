@@ -123,7 +123,7 @@ struct TreeSnapshot {
 impl TreeSnapshot {
     fn load(&self) -> DataTree {
         let mut builder = TreeBuilder::new();
-        builder.head(self.head.clone());
+        builder.head(self.head.clone()).expect("a head");
         for node in &self.nodes {
             builder.node(node.clone()).expect("the node fits");
         }

@@ -84,7 +84,7 @@ fn read_out(tree: &DataTree) -> TreeSnapshot {
 
 fn read_in(tree_snapshot: &TreeSnapshot, zxid: i64) -> Result<DataTree, String> {
     let mut builder = TreeBuilder::new();
-    builder.head(tree_snapshot.head.clone());
+    builder.head(tree_snapshot.head.clone()).expect("a head");
     for node in &tree_snapshot.nodes {
         builder.node(node.clone())?;
     }

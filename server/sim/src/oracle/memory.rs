@@ -28,7 +28,7 @@ impl Guarded {
             self.seen = None;
             return Ok(());
         }
-        let size = tree.footprint_without_sessions();
+        let size = tree.footprint() - tree.footprint_of_sessions();
         let (mut headroom, before) = self.seen.unwrap_or((options.memory(id).data, size));
         // The guard never refuses a change of the members, which may be what brings more memory.
         let configuration = tree.node(CONFIG_NODE).map_or(0, |node| node.data_len());

@@ -260,8 +260,9 @@ struct Counter {
 }
 
 impl SnapshotSink for Counter {
-    fn head(&mut self, head: SnapshotHead) {
+    fn head(&mut self, head: SnapshotHead) -> Result<(), String> {
         self.sessions += head.sessions.len() as u64;
+        Ok(())
     }
 
     fn node(&mut self, _node: SnapshotNode<'_>) -> Result<(), String> {

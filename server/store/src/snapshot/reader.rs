@@ -31,7 +31,9 @@ const MAX_FOOTERS: u64 = 4096;
 pub struct NullSink;
 
 impl SnapshotSink for NullSink {
-    fn head(&mut self, _head: SnapshotHead) {}
+    fn head(&mut self, _head: SnapshotHead) -> Result<(), String> {
+        Ok(())
+    }
 
     fn node(&mut self, _node: SnapshotNode<'_>) -> Result<(), String> {
         Ok(())
@@ -160,7 +162,9 @@ impl<'a, R: Read> Input<'a, R> {
             match decoder.next() {
                 Ok(None) => return Ok(false),
                 Ok(Some(SnapshotChunk::End)) => return Ok(true),
-                Ok(Some(SnapshotChunk::Head(head))) => sink.head(head),
+                Ok(Some(SnapshotChunk::Head(head))) => {
+                    sink.head(head).map_err(|what| StoreError::corrupt(self.path, offset, what))?;
+                }
                 Ok(Some(SnapshotChunk::Node(node))) => {
                     sink.node(node).map_err(|what| StoreError::corrupt(self.path, offset, what))?;
                 }
