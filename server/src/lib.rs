@@ -24,6 +24,7 @@ mod faults;
 mod flock;
 pub mod handle;
 mod help;
+pub mod huge_pages;
 pub mod incident;
 pub mod lifecycle;
 mod load;

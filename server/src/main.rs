@@ -13,13 +13,13 @@ use zk_jute::ServerId;
 use zk_server::admin_actions::{AdminAction, TextOrList, Version, client};
 use zk_server::cli::{AskArgs, Cli, Command, ConfigArgs, DirectoryArgs, Exit};
 use zk_server::config::{self, Diagnostic, Sources, knows_old_ttls};
-use zk_server::{admin, incident, lifecycle, log, offline, proxy, server, status};
+use zk_server::{admin, huge_pages, incident, lifecycle, log, offline, proxy, server, status};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
-    server::memory::avoid_huge_pages();
+    huge_pages::begin_without();
     server::memory::return_freed_pages_soon();
     let cli = match Cli::read() {
         Ok(cli) => cli,

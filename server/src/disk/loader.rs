@@ -14,6 +14,7 @@ use zk_jute::tree_snapshot::{SnapshotSink, UnappliedTail};
 use zk_store::{FileDisk, Store, StoreError};
 
 use super::applier::Applier;
+use crate::huge_pages;
 
 const BATCH_BYTES: usize = 256 << 10;
 /// One reader cannot keep more threads busy.
@@ -95,6 +96,8 @@ impl ParallelLoader {
         {
             self.builder = Err(why);
         }
+        // The driver measures the process too seldom for a load.
+        huge_pages::report_size(self.footprint());
     }
 }
 
@@ -112,10 +115,8 @@ pub(crate) fn recover(
 }
 
 impl SnapshotSink for ParallelLoader {
-    fn head(&mut self, head: SnapshotHead) {
-        if let Ok(builder) = &mut self.builder {
-            builder.head(head);
-        }
+    fn head(&mut self, head: SnapshotHead) -> Result<(), String> {
+        self.builder.as_mut().map_or(Ok(()), |builder| builder.head(head))
     }
 
     fn node(&mut self, node: SnapshotNode<'_>) -> Result<(), String> {
@@ -148,7 +149,7 @@ mod tests {
         sink.head(SnapshotHead {
             sessions: Vec::new(),
             acls: vec![(7, vec![Acl { perms: 1, ..Acl::open() }].into())],
-        });
+        })?;
         for number in 0..=nodes {
             let is = |what| dice(number, what) % rare == 0;
             let path = match number {

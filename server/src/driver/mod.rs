@@ -126,6 +126,7 @@ impl Driver {
             self.sink.flush();
 
             if let Some(bytes) = resident.measure(self.peer.wants_resident()) {
+                crate::huge_pages::report_size(bytes);
                 self.now = self.clock.now();
                 self.handle(Input::Resident(bytes));
                 self.sink.flush();

@@ -244,7 +244,7 @@ async fn prepare(sources: Sources) -> Result<(Arc<Config>, PortSecurity), StartE
         if config.peer.rules.old_ttls {
             understand_old_ttls();
         }
-        memory::size_pages(config.peer.memory.limit);
+        crate::huge_pages::report_limit(config.peer.memory.limit);
         let security =
             PortSecurity::load(&config).map_err(|error| StartError { exit: Exit::Usage, error })?;
         directories::prepare(&mut config.storage)?;
