@@ -29,7 +29,7 @@ spec:
         - name: zk-proxy
           restartPolicy: Always
           # Use the image that your members run. Changing this image later restarts the application's pods.
-          image: ghcr.io/zkensemble/zk-server:0.4.0
+          image: ghcr.io/zkensemble/zk-server:0.5.0
           env:
             - {name: NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
           command:
@@ -54,7 +54,7 @@ spec:
       containers:
         # Replace this with your application. It connects to 127.0.0.1:2181 without TLS, and authenticates with `digest`.
         - name: application
-          image: ghcr.io/zkensemble/zk-server:0.4.0
+          image: ghcr.io/zkensemble/zk-server:0.5.0
           envFrom:
             - configMapRef: {name: application-zookeeper}
             - secretRef: {name: application-zookeeper}

@@ -15,7 +15,7 @@ spec:
         - name: zk-proxy
           restartPolicy: Always
           # Use the image that your members run. Changing this image later restarts the application's pods.
-          image: ghcr.io/zkensemble/zk-server:0.4.0
+          image: ghcr.io/zkensemble/zk-server:0.5.0
           # zoo-headless resolves to every member, so the proxy can skip a member on a failed node.
           # After a fast rolling restart, DNS can return only old addresses for 30 s. The Service zoo covers that time.
           command: [zk-server, proxy, "--members=zoo-headless:2181,zoo:2181"]
@@ -31,7 +31,7 @@ spec:
       containers:
         # Replace this with your application. Its connection string is 127.0.0.1:2181.
         - name: application
-          image: ghcr.io/zkensemble/zk-server:0.4.0
+          image: ghcr.io/zkensemble/zk-server:0.5.0
           command: [zk-cli, -server, "127.0.0.1:2181"]
           stdin: true
           securityContext: *restricted

@@ -51,7 +51,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: zookeeper
-          image: ghcr.io/zkensemble/zk-server:0.4.0
+          image: ghcr.io/zkensemble/zk-server:0.5.0
           env:
             - name: POD
               valueFrom: {fieldRef: {fieldPath: metadata.name}}

@@ -9,9 +9,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.4.0
+    helm.sh/chart: zk-operator-0.5.0
 ---
 # Source: zk-operator/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -22,9 +22,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.4.0
+    helm.sh/chart: zk-operator-0.5.0
 rules:
   - apiGroups:
     - zkensemble.dev
@@ -228,9 +228,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.4.0
+    helm.sh/chart: zk-operator-0.5.0
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
@@ -247,9 +247,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.4.0
+    helm.sh/chart: zk-operator-0.5.0
     rbac.authorization.k8s.io/aggregate-to-view: "true"
 rules:
   - apiGroups: [zkensemble.dev]
@@ -265,9 +265,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.4.0
+    helm.sh/chart: zk-operator-0.5.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -287,9 +287,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.4.0
+    helm.sh/chart: zk-operator-0.5.0
 rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
@@ -310,9 +310,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.4.0
+    helm.sh/chart: zk-operator-0.5.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -332,9 +332,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.4.0
+    helm.sh/chart: zk-operator-0.5.0
 spec:
   selector:
     app.kubernetes.io/name: zk-operator
@@ -354,9 +354,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.4.0
+    helm.sh/chart: zk-operator-0.5.0
 spec:
   replicas: 2
   strategy:
@@ -374,9 +374,9 @@ spec:
         app.kubernetes.io/name: zk-operator
         app.kubernetes.io/instance: zk-operator
         app.kubernetes.io/part-of: zkensemble
-        app.kubernetes.io/version: "0.4.0"
+        app.kubernetes.io/version: "0.5.0"
         app.kubernetes.io/managed-by: Helm
-        helm.sh/chart: zk-operator-0.4.0
+        helm.sh/chart: zk-operator-0.5.0
     spec:
       serviceAccountName: zk-operator
       securityContext:
@@ -385,7 +385,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: zk-operator
-          image: "ghcr.io/zkensemble/zk-operator:0.4.0"
+          image: "ghcr.io/zkensemble/zk-operator:0.5.0"
           imagePullPolicy: IfNotPresent
           args:
             - run
@@ -401,9 +401,9 @@ spec:
                 fieldRef:
                   fieldPath: metadata.namespace
             - name: ZK_AGENT_IMAGE
-              value: "ghcr.io/zkensemble/zk-operator:0.4.0"
+              value: "ghcr.io/zkensemble/zk-operator:0.5.0"
             - name: ZK_SERVER_IMAGE
-              value: "ghcr.io/zkensemble/zk-server:0.4.0"
+              value: "ghcr.io/zkensemble/zk-server:0.5.0"
           ports:
             - name: metrics
               containerPort: 8080

@@ -9,9 +9,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.4.0
+    helm.sh/chart: zk-operator-0.5.0
 spec:
   podSelector:
     matchLabels:
@@ -33,9 +33,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.4.0
+    helm.sh/chart: zk-operator-0.5.0
 spec:
   minAvailable: 1
   selector:
@@ -53,9 +53,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.4.0
+    helm.sh/chart: zk-operator-0.5.0
 ---
 # Source: zk-operator/templates/dashboard.yaml
 apiVersion: v1
@@ -67,9 +67,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.4.0
+    helm.sh/chart: zk-operator-0.5.0
     grafana_dashboard: "1"
 data:
   zkensemble.json: |
@@ -96,9 +96,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.4.0
+    helm.sh/chart: zk-operator-0.5.0
 rules:
   - apiGroups:
     - zkensemble.dev
@@ -303,9 +303,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.4.0
+    helm.sh/chart: zk-operator-0.5.0
 rules:
   - apiGroups: [authentication.k8s.io]
     resources: [tokenreviews]
@@ -324,9 +324,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.4.0
+    helm.sh/chart: zk-operator-0.5.0
 rules:
   - nonResourceURLs: [/metrics, /]
     verbs: [get]
@@ -340,9 +340,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.4.0
+    helm.sh/chart: zk-operator-0.5.0
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
@@ -359,9 +359,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.4.0
+    helm.sh/chart: zk-operator-0.5.0
     rbac.authorization.k8s.io/aggregate-to-view: "true"
 rules:
   - apiGroups: [zkensemble.dev]
@@ -377,9 +377,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.4.0
+    helm.sh/chart: zk-operator-0.5.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -398,9 +398,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.4.0
+    helm.sh/chart: zk-operator-0.5.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -420,9 +420,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.4.0
+    helm.sh/chart: zk-operator-0.5.0
 rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
@@ -443,9 +443,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.4.0
+    helm.sh/chart: zk-operator-0.5.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -465,9 +465,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.4.0
+    helm.sh/chart: zk-operator-0.5.0
 spec:
   selector:
     app.kubernetes.io/name: zk-operator
@@ -487,9 +487,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.4.0
+    helm.sh/chart: zk-operator-0.5.0
 spec:
   replicas: 2
   strategy:
@@ -507,9 +507,9 @@ spec:
         app.kubernetes.io/name: zk-operator
         app.kubernetes.io/instance: zk-operator
         app.kubernetes.io/part-of: zkensemble
-        app.kubernetes.io/version: "0.4.0"
+        app.kubernetes.io/version: "0.5.0"
         app.kubernetes.io/managed-by: Helm
-        helm.sh/chart: zk-operator-0.4.0
+        helm.sh/chart: zk-operator-0.5.0
     spec:
       serviceAccountName: zk-operator
       securityContext:
@@ -518,7 +518,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: zk-operator
-          image: "ghcr.io/zkensemble/zk-operator:0.4.0"
+          image: "ghcr.io/zkensemble/zk-operator:0.5.0"
           imagePullPolicy: IfNotPresent
           args:
             - run
@@ -536,9 +536,9 @@ spec:
                 fieldRef:
                   fieldPath: metadata.namespace
             - name: ZK_AGENT_IMAGE
-              value: "ghcr.io/zkensemble/zk-operator:0.4.0"
+              value: "ghcr.io/zkensemble/zk-operator:0.5.0"
             - name: ZK_SERVER_IMAGE
-              value: "ghcr.io/zkensemble/zk-server:0.4.0"
+              value: "ghcr.io/zkensemble/zk-server:0.5.0"
             - name: RUST_LOG
               value: "info,zk_operator=debug"
             - name: NO_COLOR
@@ -608,9 +608,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.4.0
+    helm.sh/chart: zk-operator-0.5.0
 spec:
   namespaceSelector:
     any: true
@@ -635,9 +635,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.4.0
+    helm.sh/chart: zk-operator-0.5.0
 spec:
   # files/alerts.yaml
 ---
@@ -651,9 +651,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.4.0
+    helm.sh/chart: zk-operator-0.5.0
     release: prometheus
 spec:
   selector:

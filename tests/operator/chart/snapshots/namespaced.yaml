@@ -9,9 +9,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.4.0
+    helm.sh/chart: zk-operator-0.5.0
 rules:
   - apiGroups:
     - zkensemble.dev
@@ -195,9 +195,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.4.0
+    helm.sh/chart: zk-operator-0.5.0
 rules:
   - apiGroups:
     - zkensemble.dev
@@ -381,9 +381,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.4.0
+    helm.sh/chart: zk-operator-0.5.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -403,9 +403,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.4.0
+    helm.sh/chart: zk-operator-0.5.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -425,9 +425,9 @@ metadata:
     app.kubernetes.io/name: zk-operator
     app.kubernetes.io/instance: zk-operator
     app.kubernetes.io/part-of: zkensemble
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zk-operator-0.4.0
+    helm.sh/chart: zk-operator-0.5.0
 spec:
   replicas: 1
   strategy:
@@ -442,9 +442,9 @@ spec:
         app.kubernetes.io/name: zk-operator
         app.kubernetes.io/instance: zk-operator
         app.kubernetes.io/part-of: zkensemble
-        app.kubernetes.io/version: "0.4.0"
+        app.kubernetes.io/version: "0.5.0"
         app.kubernetes.io/managed-by: Helm
-        helm.sh/chart: zk-operator-0.4.0
+        helm.sh/chart: zk-operator-0.5.0
     spec:
       serviceAccountName: somebody
       imagePullSecrets:

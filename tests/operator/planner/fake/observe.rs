@@ -201,7 +201,7 @@ impl Fake {
         };
         let epoch = if store.empty { 0 } else { self.epoch };
         let mut server_status = ServerStatus {
-            version: "0.4.0".to_owned(),
+            version: "0.5.0".to_owned(),
             boot_id: member.boot.to_string(),
             my_id: id,
             role: self.role(id, member),
