@@ -204,6 +204,7 @@ pub enum Command {
     },
     /// Change the members of the ensemble, as `reconfig` in zkCli.sh does. The server of this configuration must be
     /// the leader.
+    #[command(group = clap::ArgGroup::new("change").args(["add", "remove", "members"]).multiple(true).required(true))]
     Reconfig {
         #[command(flatten)]
         ask: AskArgs,
@@ -214,7 +215,7 @@ pub enum Command {
         #[arg(long, value_name = "ID", conflicts_with = "members")]
         remove: Vec<String>,
         /// A line of the configuration that replaces the present one.
-        #[arg(long, value_name = "server.N=LINE", required_unless_present_any = ["add", "remove"])]
+        #[arg(long, value_name = "server.N=LINE")]
         members: Vec<String>,
         /// Change the members only if this is the present `config_version`.
         #[arg(long, value_name = "VERSION")]

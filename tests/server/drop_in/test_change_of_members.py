@@ -64,9 +64,10 @@ class Site(Hosts):
         self.ports[sid] = (free_port(), free_port())
         self.new_host(sid, present, block("tasks/hosts.md", ":observer").replace("4", str(sid))).start()
         assert "old" in self[sid].nodes()
+        wait_until(lambda: self.leader().metrics()["zk_synced_non_voting_followers"] == "1", READY_TIMEOUT_S, "it has no vote yet")
 
         self.reconfig(self.localized(block("tasks/hosts.md", "--add")))
-        wait_until(lambda: self[sid].mode() == "follower", READY_TIMEOUT_S, "the new member votes")
+        wait_until(lambda: self.leader().metrics()["zk_synced_non_voting_followers"] == "0", READY_TIMEOUT_S, "the new member votes")
         self.update_lists([*present, sid])
 
     def remove(self, sid, staying):

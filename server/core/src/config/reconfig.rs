@@ -78,10 +78,6 @@ fn changed(present: &Membership, change: &ReconfigRequest<'_>, rules: &Rules) ->
     if present.is_hierarchical() {
         return Err("with groups and weights only a whole new list of members is possible".to_owned());
     }
-    // Clients may read their servers from these lines. If none has a client port, each member takes its own from `zoo.cfg`, and a port
-    // in the new line would override `clientPortAddress` there. Upstream demands one all the same.
-    let needs_client_port = present.members.values().any(|member| has_client_port(&member.line));
-
     let mut next = present.clone();
     for id in parts(change.leaving) {
         next.members.remove(&parse_id(id)?);
@@ -91,12 +87,25 @@ fn changed(present: &Membership, change: &ReconfigRequest<'_>, rules: &Rules) ->
         let id = parse_id(key.trim().rsplit('.').next().unwrap_or_default())?;
         let line = ServerLine::parse(line.trim(), rules.multi_address)
             .map_err(|why| format!("server.{id}: {why}"))?;
-        if needs_client_port && !has_client_port(&line) {
-            return Err(format!("server.{id}: a client port must follow, behind a semicolon"));
+        if !has_client_port(&line)
+            && let Some(why) = need_for_client_port(present, id)
+        {
+            return Err(format!("server.{id}: a client port must follow, behind a semicolon, because {why}"));
         }
         next.members.insert(id, Member::new(id, line));
     }
     Ok(next)
+}
+
+/// Why a new line for the member `id` must have a client port, if it must. Upstream always demands one, although it overrides the
+/// `clientPortAddress` of a member that takes its port from `zoo.cfg`.
+fn need_for_client_port(present: &Membership, id: ServerId) -> Option<&'static str> {
+    if present.line(id).is_some_and(has_client_port) {
+        return Some("its present line has one, so its zoo.cfg may no longer have clientPort");
+    }
+
+    let all_have_one = present.members.values().all(|member| has_client_port(&member.line));
+    all_have_one.then_some("all other lines have one, and clients may read their servers from them")
 }
 
 fn has_client_port(line: &ServerLine) -> bool {
@@ -175,12 +184,16 @@ mod tests {
 
     /// Fault: the line had to name a client port, which opened a member whose `zoo.cfg` kept that port on its loopback address.
     #[test]
-    fn a_member_joins_without_a_client_port_if_no_line_has_one() {
+    fn a_member_joins_without_a_client_port_if_another_line_has_none() {
         let present =
-            Configurations::only(Membership::parse("server.1=a:1:2\nserver.2=b:1:2").expect("valid"));
+            Configurations::only(Membership::parse("server.1=a:1:2\nserver.2=b:1:2;9").expect("valid"));
         let change = ReconfigRequest { joining: Some("server.3=c:1:2"), ..ANY };
         let next = judge_with(&present, change, &[1, 2], &Rules::default()).expect("it joins");
         assert_eq!(next.last().map(String::as_str), Some("3=c:1:2:participant"));
+
+        let without_its_port = ReconfigRequest { joining: Some("server.2=b:1:2"), ..ANY };
+        let refused = judge_with(&present, without_its_port, &[1, 2], &Rules::default());
+        assert_eq!(refused, Err(ErrorCode::BadArguments));
     }
 
     #[test]
