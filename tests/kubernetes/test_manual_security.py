@@ -114,7 +114,7 @@ def test_sasl_admits_users_refuses_anonymous_clients_and_takes_a_new_password(re
 
     reader.run(block("tasks/authentication.md", "alsoAccept: [ZkNode]}"))
     assert "Session closed because client failed to authenticate" in failure(reader, anonymous)
-    assert "sasl: admin" in reader.run(block("tasks/authentication.md", "zk cli zoo whoami"))
+    assert "super: administrator" in reader.run(block("tasks/authentication.md", "zk cli zoo whoami"))
 
     write("jaas.conf", users.replace("APP-PASSWORD", "second"))
     reader.follow("tasks/authentication.md", "Change a password")
