@@ -152,6 +152,13 @@ def test_the_backup_of_each_build_restores_the_tree_that_its_agent_has_verified(
     assert restored(tmp_path, zxid=verified["zxid"]) == verified["digest"]
 
 
+def test_the_first_record_of_a_spec_gives_a_manifest(tmp_path):
+    with tarfile.open(folder_of("05f5d50") / "backups.tar.gz") as files:
+        files.extractall(tmp_path, filter="data")
+    manifest = plugin("restore", "zoo", "--from", tmp_path / "zk", "--manifest")
+    assert "namespace: sample-05f5d50" in manifest and "reclaimPolicy: Delete" in manifest
+
+
 def test_an_agent_goes_on_from_backups_of_format_1(single, tmp_path):
     with single.backups() as agent:
         agent.wait("lastSuccessfulBackup")

@@ -12,7 +12,7 @@ VERSION: str = tomllib.loads((REPO / "Cargo.toml").read_text())["workspace"]["pa
 VERSIONS: dict[str, str] = dict(re.findall(r"^(\w+)=(\S+)$", (REPO / "tests/harness/versions.env").read_text(), re.M))
 RELEASES: list[str] = re.findall(r'^RELEASED_COMMITS="(.*)"$', (REPO / "tests/harness/versions.env").read_text(), re.M)[0].split()
 # The commits that have brought a stored format. What they stored must open in each later build.
-STORING_BUILDS = ("8d58c3f", "fc38864", "4cacb51", "ad0239a", "ab3fe5c", "e21affd")
+STORING_BUILDS = ("8d58c3f", "fc38864", "4cacb51", "ad0239a", "ab3fe5c", "e21affd", "05f5d50")
 SAMPLES = REPO / "tests/samples"
 TARGET = Path(os.environ.get("CARGO_TARGET_DIR", REPO / "target"))
 VENV_PYTHON = CACHE / f"venv-kazoo-{VERSIONS['KAZOO_VERSION']}" / "bin" / "python"

@@ -16,7 +16,7 @@ import pytest
 from hosts import Host, Hosts, value_of
 from kazoo.security import make_digest_acl
 from restores import MOVE_AWAY, PUT_BACK
-from samples import APPLICATION, CLAIMANT, DIRECTORIES, SUPER, TOKEN, ensure_chroot, identity, places, znodes
+from samples import APPLICATION, CLAIMANT, DIRECTORIES, SHARE_NODES, SUPER, TOKEN, as_operator, ensure_chroot, identity, places, znodes
 from zkharness.aliases import Json
 from zkharness.clients import client
 from zkharness.ports import free_port
@@ -222,6 +222,22 @@ def restored(hosts: Hosts) -> Json:
     return nodes
 
 
+def replaced(hosts: Hosts) -> Json:
+    """The members make room for a restore in place, and begin anew."""
+    hosts.stop()
+    for member in hosts.members:
+        member.configure("data.restoreId", "sample")
+    hosts.start()
+    hosts.write("other")
+    return stopped(hosts)
+
+
+def shared(hosts: Hosts) -> Json:
+    leader, _ = roles(hosts)
+    as_operator(leader, "PUT", "shares", [{"namespace": "shop", "path": "/app", "nodes_max": SHARE_NODES, "bytes_max": None, "limits": {}}])
+    return stopped(hosts)
+
+
 STATES = {
     "stopped": State(stopped),
     "killed": State(killed, split=True),
@@ -240,6 +256,8 @@ STATES = {
     "repaired": State(repaired),
     "trusted": State(trusted),
     "restored": State(restored),
+    "replaced": State(replaced, split=True),
+    "shared": State(shared),
 }
 # What each generation of operators sends, to create the chroot.
 CHROOT_FIELDS = {"none": None, "unrecorded": {"owner": APPLICATION}, "recorded": {"identity": identity(APPLICATION), "claimant": CLAIMANT}}

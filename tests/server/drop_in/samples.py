@@ -22,6 +22,8 @@ SUPER, TOKEN = "super:secret", "token"
 APPLICATION = "app:password"
 CHROOT = {"path": "/app", "acl": [], "quota": {"countHardLimit": 50}}
 CLAIMANT = {"name": "shop/app"}
+# The znodes that the tenant of that chroot may have, in the state `shared`.
+SHARE_NODES = 5
 
 
 def identity(credentials: str) -> str:
@@ -41,9 +43,13 @@ def znodes(member: Host) -> Json:
 
 def ensure_chroot(member: Host, fields: Json) -> Json:
     """Sends the request of an operator for /app."""
-    body = json.dumps({"ensure": CHROOT | fields}).encode()
+    return as_operator(member, "POST", "chroot", {"ensure": CHROOT | fields})
+
+
+def as_operator(member: Host, method: str, path: str, request: object) -> Json:
+    body = json.dumps(request).encode()
     headers = {"Authorization": f"Bearer {TOKEN}", "Content-Type": "application/json"}
-    with urlopen(Request(f"http://127.0.0.1:{member.admin_port}/operator/chroot", body, headers), timeout=30) as response:
+    with urlopen(Request(f"http://127.0.0.1:{member.admin_port}/operator/{path}", body, headers, method=method), timeout=30) as response:
         answer: Json = json.load(response)
     return answer
 

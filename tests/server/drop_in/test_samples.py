@@ -5,13 +5,14 @@ import re
 from pathlib import Path
 
 import pytest
-from samples import APPLICATION, CLAIMANT, DIRECTORIES, ensure_chroot, identity, unpack, znodes
+from kazoo.exceptions import QuotaExceededError
+from samples import APPLICATION, CLAIMANT, DIRECTORIES, SHARE_NODES, ensure_chroot, identity, unpack, znodes
 from zkharness.clients import client
 from zkharness.places import STORING_BUILDS
 from zkharness.servers import wait_until
 
 ARCHIVES = sorted(DIRECTORIES.glob("*/*.tar.xz"))
-RETAINED = re.compile(r"(quarantine-|kept-|cut[.-]|damaged[.-]).*")
+RETAINED = re.compile(r"(quarantine-|kept-|replaced-|cut[.-]|damaged[.-]).*")
 HAS_TRANSACTIONS = re.compile(r"(log|snapshot|cut|damaged)\..*")
 # These states begin with damage that the member has yet to repair.
 DAMAGED = ("lost_log", "flipped_bit", "damaged_and_resyncing")
@@ -58,6 +59,15 @@ def assert_chroot_is_still_the_applications(member, kind):
         assert zk.get("/app/private")[0] == b"\x00\xff"
 
 
+def assert_share_holds(member):
+    with client(member.address, auth_data=[("digest", APPLICATION)]) as zk:
+        # /app and /app/private exist.
+        for _ in range(SHARE_NODES - 2):
+            zk.create("/app/more-", sequence=True)
+        with pytest.raises(QuotaExceededError):
+            zk.create("/app/too-many")
+
+
 def assert_cut_is_discarded_by_its_name(hosts):
     [(member, cut)] = [(member, entry) for member in hosts.members for entry in listed(member)]
     assert cut["only_copy"] and any(b"/only-here" in content for content in contents(paths_of([cut]))), cut
@@ -95,7 +105,9 @@ def test_a_sample_opens_whole(archive, tmp_path):
 
         if state == "cut":
             assert_cut_is_discarded_by_its_name(hosts)
-        # The members of "kept" have gone on without the first history.
-        if sample["chroot"] != "none" and state != "kept":
+        if state == "shared":
+            assert_share_holds(hosts[1])
+        # The members of these states have gone on without the first history.
+        if sample["chroot"] != "none" and state not in ("kept", "replaced"):
             assert_chroot_is_still_the_applications(hosts[1], sample["chroot"])
         hosts.write("afterwards")
