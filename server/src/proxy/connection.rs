@@ -231,7 +231,7 @@ impl Connection<'_> {
     }
 
     fn read_client(&mut self) -> io::Result<()> {
-        with_buffer(self.relay.read_bytes_max(), |buffer| {
+        with_buffer(self.relay.client_read_max(), |buffer| {
             match try_read_plain(&self.client, buffer) {
                 Ok(0) => return Err(io::ErrorKind::UnexpectedEof.into()),
                 Ok(_) => self.relay.client_sent(self.clock.now().mono, buffer),
@@ -245,13 +245,19 @@ impl Connection<'_> {
     fn read_member(&mut self) {
         let Some(member) = &mut self.member else { return };
         let now = self.clock.now().mono;
-        with_buffer(self.relay.read_bytes_max(), |buffer| match member.try_read_buf(buffer) {
+        with_buffer(self.relay.member_read_max(), |buffer| match member.try_read_buf(buffer) {
             Ok(0) => self.relay.member_lost(now, "the member closed it"),
             Ok(_) => {
                 if let Some((address, _)) = self.dialled.filter(|_| self.relay.awaits_handshake()) {
                     self.members.record_answer(address);
                 }
-                self.relay.member_sent(now, buffer);
+
+                // After an error, the relay keeps the bytes, and `send` meets that error again.
+                let passable = &buffer[..self.relay.passable().min(buffer.len())];
+                let passed =
+                    if passable.is_empty() { 0 } else { self.client.try_write(passable).unwrap_or(0) };
+                self.relay.passed(now, passed);
+                self.relay.member_sent(now, &buffer[passed..]);
             }
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
             Err(error) => self.relay.member_lost(now, &error.to_string()),

@@ -177,9 +177,26 @@ impl Relay {
         SessionId(self.session.as_ref().map_or(0, |session| session.request.session_id))
     }
 
-    /// The most bytes that the next read from either side may bring.
-    pub fn read_bytes_max(&self) -> usize {
+    /// The most bytes that the next read from the client may bring.
+    pub fn client_read_max(&self) -> usize {
         if self.charge.backlog().is_full() { ALLOWANCE } else { LARGE_READ }
+    }
+
+    /// The same for the member. A large read pays only if its bytes need no copy.
+    pub fn member_read_max(&self) -> usize {
+        if self.passable() > ALLOWANCE { self.client_read_max() } else { ALLOWANCE }
+    }
+
+    /// How many of the member's next bytes the owner may send straight to the client. They are the rest of a packet, which the relay
+    /// need not look at. The owner reports them with [`Self::passed`], and gives all other bytes to [`Self::member_sent`].
+    pub fn passable(&self) -> usize {
+        if self.to_client.is_empty() { self.passing } else { 0 }
+    }
+
+    pub fn passed(&mut self, now: Instant, bytes: usize) {
+        self.passing -= bytes;
+        self.asked = None;
+        self.moved(now);
     }
 
     pub fn reads_client(&self) -> bool {
@@ -248,12 +265,6 @@ impl Relay {
     pub fn member_sent(&mut self, now: Instant, bytes: &[u8]) {
         let attempt = self.attempt();
         self.asked = None;
-
-        // The rest of a packet needs no look, so it takes one copy less.
-        let (rest_of_packet, bytes) = bytes.split_at(self.passing.min(bytes.len()));
-        self.to_client.extend_from_slice(rest_of_packet);
-        self.passing -= rest_of_packet.len();
-
         self.received.extend_from_slice(bytes);
         while attempt.is_some() && self.attempt() == attempt && !self.received.is_empty() {
             match self.take_packet(now) {

@@ -181,6 +181,30 @@ fn requests_of_any_size_pass_on_many_connections_within_the_budget() {
 }
 
 #[test]
+fn only_the_rest_of_a_packet_passes_without_a_copy_and_never_before_kept_bytes() {
+    let mut relay = usual();
+    relay.client_sent(NOW, &request(1, OpCode::GetData, 9));
+    at_member(&mut relay);
+    let large = frame(|w| {
+        ReplyHeader { xid: 1, zxid: 5, err: 0 }.encode(w);
+        w.raw(&vec![7; 500_000]);
+    });
+    let small_read = relay.member_read_max();
+
+    relay.member_sent(NOW, &large[..100]);
+    assert_eq!(relay.passable(), 0);
+    assert_eq!(at_client(&mut relay), large[..100]);
+    assert_eq!(relay.passable(), large.len() - 100);
+    assert!(relay.member_read_max() > small_read);
+
+    relay.passed(NOW, large.len() - 110);
+    relay.member_sent(NOW, &[&large[large.len() - 10..], &handoff(b"")].concat());
+    assert_eq!((at_client(&mut relay), relay.passable()), (vec![7; 10], 0));
+    answer(&mut relay, &granted());
+    assert_eq!(relay.moves(), 1);
+}
+
+#[test]
 fn a_client_that_gets_no_answers_is_read_no_further_and_closed_after_its_timeout() {
     let (mut relay, mut taken) = (usual(), 0);
     while relay.reads_client() && taken < 8 << 20 {
