@@ -1,6 +1,6 @@
 //! A connection with or without TLS, and the acceptor that decides between the two.
 
-use std::io::{self, Write as _};
+use std::io::{self, IoSlice, Write as _};
 use std::mem::MaybeUninit;
 use std::net::SocketAddr;
 use std::os::fd::AsFd as _;
@@ -311,6 +311,23 @@ impl AsyncWrite for Stream {
             Self::Plain(socket) => Pin::new(socket).poll_write(context, bytes),
             Self::Tls(protected) => Pin::new(&mut protected.stream).poll_write(context, bytes),
         }
+    }
+
+    fn poll_write_vectored(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        parts: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        match self.get_mut() {
+            Self::Plain(socket) => Pin::new(socket).poll_write_vectored(context, parts),
+            Self::Tls(protected) => Pin::new(&mut protected.stream).poll_write_vectored(context, parts),
+        }
+    }
+
+    /// Otherwise hyper copies each answer into a buffer of its own, and drops the original. That would end the answer's reservation of
+    /// memory while a slow caller still holds the copy.
+    fn is_write_vectored(&self) -> bool {
+        true
     }
 
     fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
