@@ -56,9 +56,6 @@ class Site(Hosts):
     def leader(self):
         return wait_until(lambda: next((member for member in self.running() if member.mode() == "leader"), None), READY_TIMEOUT_S, "a leader")
 
-    def reconfig(self, command):
-        self.leader().shell(command)
-
     def add(self, sid, present):
         """Follows "Add a host", whose example adds 4 to the members 1 to 3."""
         self.ports[sid] = (free_port(), free_port())
@@ -66,12 +63,12 @@ class Site(Hosts):
         assert "old" in self[sid].nodes()
         wait_until(lambda: self.leader().metrics()["zk_synced_non_voting_followers"] == "1", READY_TIMEOUT_S, "it has no vote yet")
 
-        self.reconfig(self.localized(block("tasks/hosts.md", "--add")))
+        self.leader().shell(self.localized(block("tasks/hosts.md", "--add")))
         wait_until(lambda: self.leader().metrics()["zk_synced_non_voting_followers"] == "0", READY_TIMEOUT_S, "the new member votes")
         self.update_lists([*present, sid])
 
     def remove(self, sid, staying):
-        self.reconfig(self.localized(block("tasks/hosts.md", "--remove")).replace("--remove 3", f"--remove {sid}"))
+        self.leader().shell(self.localized(block("tasks/hosts.md", "--remove")).replace("--remove 3", f"--remove {sid}"))
         self.stop(sid)
         self.update_lists(staying)
         self.wait_ready(*staying)
