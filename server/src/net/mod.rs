@@ -8,6 +8,7 @@ pub mod listen;
 pub mod log_limit;
 pub mod own_thread;
 mod pacing;
+pub mod read_ahead;
 pub mod sidecar;
 pub mod stream;
 mod wire;

@@ -19,6 +19,7 @@ use crate::handle::Handle;
 use crate::login::SaslLogin;
 use crate::metrics::Metrics;
 use crate::net::connections::Connections;
+use crate::net::read_ahead::ReadAheadPool;
 
 /// The client port. One for the process.
 #[derive(Debug)]
@@ -43,6 +44,7 @@ pub struct ClientPort {
     /// Its blocking threads do the long work. Bound of their queue: two jobs for each connection.
     pub long_work: tokio::runtime::Handle,
     pub permits: LoopPermits,
+    pub read_ahead: ReadAheadPool,
 }
 
 impl ClientPort {

@@ -26,6 +26,7 @@ use crate::handle::Message;
 use crate::mailbox::Mailbox;
 use crate::metrics::RecentSummaries;
 use crate::net::connections::Admission;
+use crate::net::read_ahead::{ReadAhead, Room};
 use crate::net::stream::Stream;
 
 /// Bytes read at once from a client that sends much.
@@ -65,12 +66,11 @@ pub(super) struct ClientConnection {
     admission: Admission,
     /// Received and not parsed. Bound: the request that the connection has admitted, and one chunk.
     input: BytesMut,
+    read_ahead: ReadAhead,
     /// Bytes to read next.
     read_size: usize,
     /// The driver knows the mailbox.
     is_registered: bool,
-    /// The socket did not take all output, because the client does not read.
-    socket_full: bool,
     /// What reports show of this connection. It is published again only after a change.
     published_info: ConnInfo,
     published_ids: Arc<[Id]>,
@@ -95,10 +95,10 @@ impl ClientConnection {
             conn,
             admission,
             input,
+            read_ahead: ReadAhead::new(&port.read_ahead),
             port,
             read_size: READ_LITTLE,
             is_registered: false,
-            socket_full: false,
             published_ids: Arc::default(),
             recent_summaries: RecentSummaries::default(),
         });
@@ -181,12 +181,17 @@ impl ClientConnection {
             }
 
             let writing = !self.conn.output().is_empty() || self.stream.wants_flush();
-            let reading = self.conn.wants_input();
+            let reading = self.conn.wants_input() || self.conn.looks_ahead();
             tokio::select! {
-                ready = self.stream.readable(), if reading || self.conn.looks_ahead() => match ready {
+                ready = self.read_ahead.readable(self.stream.readable()), if reading => match ready {
                     Ok(()) => self.receive(),
                     Err(error) => self.connection_lost(&error),
                 },
+                room = self.read_ahead.room(self.stream.readable()), if !reading => {
+                    if let Err(error) = room.and_then(|room| self.receive_ahead(room)) {
+                        self.connection_lost(&error);
+                    }
+                }
                 ready = self.stream.writable(), if writing => {
                     if let Err(error) = ready {
                         self.connection_lost(&error);
@@ -309,12 +314,12 @@ impl ClientConnection {
                 Ok(sent) => {
                     self.conn.consume_output(sent);
                     sent_any = true;
-                    if std::mem::take(&mut self.socket_full) {
+                    if self.read_ahead.socket_took_output() {
                         self.conn.on_progress(now);
                     }
                 }
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                    self.socket_full = true;
+                    self.read_ahead.socket_is_full();
                     break;
                 }
                 Err(error) => {
@@ -348,7 +353,7 @@ impl ClientConnection {
             self.input = whole;
         }
 
-        match self.stream.try_read_buf(&mut self.input) {
+        match self.read_ahead.read(&mut self.input, |buffer| self.stream.try_read_buf(buffer)) {
             Ok(0) => self.conn.close(CloseReason::PeerClosed("end of stream".to_owned())),
             Ok(bytes) => {
                 self.port.metrics.bytes_received.add(bytes as u64);
@@ -361,6 +366,10 @@ impl ClientConnection {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
             Err(error) => self.connection_lost(&error),
         }
+    }
+
+    fn receive_ahead(&mut self, room: Room) -> io::Result<()> {
+        self.read_ahead.fill(room, |buffer| self.stream.try_read_buf(buffer))
     }
 
     fn connection_lost(&mut self, error: &io::Error) {
@@ -407,6 +416,7 @@ impl ClientConnection {
     async fn finish(&mut self) {
         // The pool no longer counts it.
         self.input = BytesMut::new();
+        self.read_ahead = ReadAhead::new(&self.port.read_ahead);
         self.port.wake_waiting_connection();
         self.pass_commands();
 

@@ -19,6 +19,7 @@ use zk_core::proxy::{ProxyBudget, Relay, RelayEnd};
 use super::members::ProxyTargets;
 use crate::clock::Clock;
 use crate::net::log_limit::LogLimit;
+use crate::net::read_ahead::{ReadAhead, ReadAheadPool};
 use crate::net::stream::{Stream, is_tls, try_read_plain};
 
 /// The time for the first bytes of a client, and for a four-letter word.
@@ -38,6 +39,7 @@ pub(super) async fn serve(
     remote: SocketAddr,
     members: &ProxyTargets,
     budget: &ProxyBudget,
+    read_ahead_pool: &ReadAheadPool,
 ) {
     let mut first = [0; 4];
     if client.set_nodelay(true).is_err()
@@ -62,6 +64,7 @@ pub(super) async fn serve(
         relay,
         clock,
         client,
+        read_ahead: ReadAhead::new(read_ahead_pool),
         members,
         rotation: ProxyTargets::random_rotation(),
         attempt: None,
@@ -109,6 +112,7 @@ struct Connection<'a> {
     relay: Relay,
     clock: Clock,
     client: TcpStream,
+    read_ahead: ReadAhead,
     members: &'a ProxyTargets,
     rotation: u64,
     /// The [`Relay::attempt`] that the next four fields belong to.
@@ -146,7 +150,12 @@ impl Connection<'_> {
             let (relay, member) = (&self.relay, self.member.as_ref());
             let writes = member.filter(|member| !relay.for_member().is_empty() || member.wants_flush());
             tokio::select! {
-                ready = self.client.readable(), if relay.reads_client() => ready.and_then(|()| self.read_client())?,
+                ready = self.read_ahead.readable(self.client.readable()), if relay.reads_client() => {
+                    ready.and_then(|()| self.read_client())?;
+                }
+                room = self.read_ahead.room(self.client.readable()), if !relay.reads_client() => {
+                    self.read_ahead.fill(room?, |buffer| try_read_plain(&self.client, buffer))?;
+                }
                 ready = self.client.writable(), if !relay.for_client().is_empty() => ready?,
                 _ = if_any(member.filter(|_| relay.reads_member()).map(Stream::readable)) => self.read_member(),
                 _ = if_any(writes.filter(|_| !self.write_failed).map(Stream::writable)) => {}
@@ -214,8 +223,11 @@ impl Connection<'_> {
     fn send(&mut self) -> io::Result<()> {
         if !self.relay.for_client().is_empty() {
             match self.client.try_write(self.relay.for_client()) {
-                Ok(sent) => self.relay.sent_to_client(self.clock.now().mono, sent),
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+                Ok(sent) => {
+                    self.read_ahead.socket_took_output();
+                    self.relay.sent_to_client(self.clock.now().mono, sent);
+                }
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => self.read_ahead.socket_is_full(),
                 Err(error) => return Err(error),
             }
         }
@@ -232,7 +244,7 @@ impl Connection<'_> {
 
     fn read_client(&mut self) -> io::Result<()> {
         with_buffer(self.relay.client_read_max(), |buffer| {
-            match try_read_plain(&self.client, buffer) {
+            match self.read_ahead.read(buffer, |buffer| try_read_plain(&self.client, buffer)) {
                 Ok(0) => return Err(io::ErrorKind::UnexpectedEof.into()),
                 Ok(_) => self.relay.client_sent(self.clock.now().mono, buffer),
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
@@ -254,9 +266,11 @@ impl Connection<'_> {
 
                 // After an error, the relay keeps the bytes, and `send` meets that error again.
                 let passable = &buffer[..self.relay.passable().min(buffer.len())];
-                let passed =
-                    if passable.is_empty() { 0 } else { self.client.try_write(passable).unwrap_or(0) };
-                self.relay.passed(now, passed);
+                let mut passed = 0;
+                if !passable.is_empty() {
+                    passed = self.client.try_write(passable).unwrap_or(0);
+                    self.relay.passed(now, passed);
+                }
                 self.relay.member_sent(now, &buffer[passed..]);
             }
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}

@@ -5,7 +5,6 @@ mod members;
 
 use std::sync::Arc;
 
-use rustix::thread::disable_transparent_huge_pages;
 use tokio::net::TcpListener;
 use tokio::runtime::Builder;
 use tokio::signal::unix::{SignalKind, signal};
@@ -20,9 +19,12 @@ use crate::config::client::ClientTlsConfig;
 use crate::lifecycle;
 use crate::net::dial;
 use crate::net::log_limit::LogLimit;
+use crate::net::read_ahead::ReadAheadPool;
 
 /// Threads that resolve names and read files.
 const BLOCKING_THREADS: usize = 4;
+/// Several stalled pipelines fit into this, and it fits into the memory limit that the manual gives the proxy.
+const READ_AHEAD_BYTES: usize = 16 << 20;
 /// By default mimalloc keeps freed memory for a second. With a stream of large requests, that is tens of MiB.
 const PURGE_DELAY: &str = "MIMALLOC_PURGE_DELAY";
 
@@ -31,10 +33,9 @@ const PURGE_DELAY: &str = "MIMALLOC_PURGE_DELAY";
 /// # Errors
 /// The system refuses a runtime or a signal handler.
 pub fn run(args: ProxyArgs, tls: Option<ClientTlsConfig>, warnings: &[Diagnostic]) -> anyhow::Result<Exit> {
-    // The allocator has read its options before `main`, and has taken 6 MiB of huge pages. If a call fails, the proxy only
+    // The allocator has read its options before `main`, and has taken 6 MiB of huge pages. If the restart fails, the proxy only
     // needs more memory.
     if std::env::var_os(PURGE_DELAY).is_none() {
-        let _ = disable_transparent_huge_pages(true);
         drop(lifecycle::restart(&[(PURGE_DELAY, "0")]));
     }
     warnings.iter().for_each(|warning| warn!("configuration: {warning}"));
@@ -85,6 +86,7 @@ async fn serve(args: ProxyArgs, tls: Option<ClientTlsConfig>) -> anyhow::Result<
 async fn accept(listener: TcpListener, members: Arc<ProxyTargets>, most: usize) {
     let (places, budget, lines) =
         (Arc::new(Semaphore::new(most)), ProxyBudget::default(), LogLimit::for_refusals());
+    let read_ahead_pool = ReadAheadPool::of(READ_AHEAD_BYTES);
     loop {
         let (client, remote) = dial::accept(&listener, "proxy").await;
         let Ok(place) = places.clone().try_acquire_owned() else {
@@ -93,9 +95,9 @@ async fn accept(listener: TcpListener, members: Arc<ProxyTargets>, most: usize) 
             }
             continue;
         };
-        let (members, budget) = (members.clone(), budget.clone());
+        let (members, budget, read_ahead_pool) = (members.clone(), budget.clone(), read_ahead_pool.clone());
         tokio::spawn(async move {
-            connection::serve(client, remote, &members, &budget).await;
+            connection::serve(client, remote, &members, &budget, &read_ahead_pool).await;
             drop(place);
         });
     }

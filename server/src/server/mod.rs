@@ -76,6 +76,7 @@ use crate::members::Members;
 use crate::metrics::Metrics;
 use crate::net::connections::{ConnView, Connections};
 use crate::net::own_thread;
+use crate::net::read_ahead::ReadAheadPool;
 use crate::ports::client_port::ClientPort;
 use crate::ports::election_port::ElectionPort;
 use crate::ports::loop_permits::LoopPermits;
@@ -495,6 +496,7 @@ fn client_port(
         request_slot_freed: tokio::sync::Notify::new(),
         long_work,
         permits: LoopPermits::new(the_loop, runtime::Handle::current()),
+        read_ahead: ReadAheadPool::of(config.peer.memory.read_ahead),
         shared: admin.shared.clone(),
         driver: admin.driver.clone(),
         connections: admin.connections.clone(),

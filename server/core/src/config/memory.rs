@@ -11,6 +11,8 @@ pub struct MemoryBudget {
     pub data: usize,
     /// Requests of all clients that are not answered.
     pub requests: usize,
+    /// Bytes from all clients that have stopped taking their answers.
+    pub read_ahead: usize,
     /// Answers and events that wait for all clients.
     pub backlog: usize,
     pub watches: usize,
@@ -54,6 +56,7 @@ impl MemoryBudget {
             limit,
             data: (limit / 10 * 7).saturating_sub(48 * MIB).max(limit / 4),
             requests: share(32, 100),
+            read_ahead: share(32, 256),
             backlog: share(32, 256),
             watches: share(32, 1024),
             sessions: share(16, 1024),

@@ -22,6 +22,8 @@ const ALLOWANCE: usize = 16 << 10;
 /// Bytes of open requests that a connection may keep while the [`ProxyBudget`] has room.
 const WINDOW: usize = 2 << 20;
 const BUDGET: usize = 3 << 20;
+/// Bytes of one read that the relay may have to keep, although the [`ProxyBudget`] has no room.
+const SMALL_READ: usize = ALLOWANCE;
 /// Bytes of one read while the [`ProxyBudget`] has room. A large value needs few system calls.
 const LARGE_READ: usize = 128 << 10;
 /// The time for a connect request, and the longest search for a first member.
@@ -179,12 +181,12 @@ impl Relay {
 
     /// The most bytes that the next read from the client may bring.
     pub fn client_read_max(&self) -> usize {
-        if self.charge.backlog().is_full() { ALLOWANCE } else { LARGE_READ }
+        if self.charge.backlog().is_full() { SMALL_READ } else { LARGE_READ }
     }
 
     /// The same for the member. A large read pays only if its bytes need no copy.
     pub fn member_read_max(&self) -> usize {
-        if self.passable() > ALLOWANCE { self.client_read_max() } else { ALLOWANCE }
+        if self.passable() > SMALL_READ { self.client_read_max() } else { SMALL_READ }
     }
 
     /// How many of the member's next bytes the owner may send straight to the client. They are the rest of a packet, which the relay
@@ -193,6 +195,7 @@ impl Relay {
         if self.to_client.is_empty() { self.passing } else { 0 }
     }
 
+    /// The client has taken this many of the [passable](Self::passable) bytes.
     pub fn passed(&mut self, now: Instant, bytes: usize) {
         self.passing -= bytes;
         self.asked = None;
