@@ -4,23 +4,26 @@
 use parking_lot::Mutex;
 use rustix::thread::{disable_transparent_huge_pages, transparent_huge_pages_are_disabled};
 
+/// From this limit on, the 30 MiB are less than 2 % of it, and no share of the memory budget has to count them.
 const LIMIT_MIN: usize = 2 << 30;
+/// A smaller process would double its memory, and it loads in milliseconds anyway.
 const SIZE_MIN: usize = 32 << 20;
 
-static PROCESS: Mutex<Process> = Mutex::new(Process { is_allowed_by_parent: false, limit: 0, peak_size: 0 });
+static PROCESS: Mutex<Process> =
+    Mutex::new(Process { is_allowed_by_parent: false, limit: 0, has_been_large: false });
 
 #[derive(Clone, Copy, Debug)]
 struct Process {
     is_allowed_by_parent: bool,
     limit: usize,
-    peak_size: usize,
+    has_been_large: bool,
 }
 
 impl Process {
     const fn wants_huge_pages(self, page_size: usize) -> bool {
         // With pages of 64 KiB, a huge page has 512 MiB.
         let has_small_pages = page_size == 4096;
-        self.is_allowed_by_parent && has_small_pages && self.limit >= LIMIT_MIN && self.peak_size >= SIZE_MIN
+        self.is_allowed_by_parent && has_small_pages && self.limit >= LIMIT_MIN && self.has_been_large
     }
 }
 
@@ -37,7 +40,7 @@ pub(crate) fn report_limit(bytes: usize) {
 
 /// The process holds at least this many bytes.
 pub(crate) fn report_size(bytes: usize) {
-    change(|process| process.peak_size = process.peak_size.max(bytes));
+    change(|process| process.has_been_large |= bytes >= SIZE_MIN);
 }
 
 fn change(edit: impl FnOnce(&mut Process)) {
@@ -56,12 +59,12 @@ mod tests {
 
     #[test]
     fn only_a_large_process_with_a_high_limit_and_small_pages_gets_huge_pages() {
-        let large = Process { is_allowed_by_parent: true, limit: 2 << 30, peak_size: 100 << 20 };
+        let large = Process { is_allowed_by_parent: true, limit: 2 << 30, has_been_large: true };
         assert!(large.wants_huge_pages(4096));
 
         assert!(!large.wants_huge_pages(65_536));
         assert!(!Process { limit: 1 << 30, ..large }.wants_huge_pages(4096));
-        assert!(!Process { peak_size: 10 << 20, ..large }.wants_huge_pages(4096));
+        assert!(!Process { has_been_large: false, ..large }.wants_huge_pages(4096));
         assert!(!Process { is_allowed_by_parent: false, ..large }.wants_huge_pages(4096));
     }
 }

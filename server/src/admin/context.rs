@@ -156,8 +156,9 @@ fn files_in(directory: &Path) -> PathBuf {
 /// Limits the snapshots and logs that pass through the admin port.
 #[derive(Debug)]
 pub struct Transfers {
-    /// When each command was last carried out: `admin.rateLimiterIntervalInMS` must pass between two.
+    /// When the command `snapshot` was last carried out: `admin.rateLimiterIntervalInMS` must pass between two.
     pub(super) snapshot: Mutex<Option<Instant>>,
+    /// The same for the command `restore`.
     pub(super) restore: Mutex<Option<Instant>>,
     /// The snapshots on their way out, each with its chunks and old versions of nodes. With the token, no rate limit bounds them.
     pub(super) downloads: Arc<Semaphore>,

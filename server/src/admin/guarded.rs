@@ -1,4 +1,6 @@
 //! Keeps the place or the memory that an answer has reserved until its caller has taken it.
+//!
+//! That works only while hyper sends these bytes without a copy, for which the connection must say `is_write_vectored`.
 
 use bytes::Bytes;
 
