@@ -101,6 +101,12 @@ impl ZkEnsemble {
         (self.name(), self.spec.id_offset())
     }
 
+    /// After a restore in place: the uid of the resource that this one has replaced.
+    #[must_use]
+    pub fn replaced_uid(&self) -> Option<&str> {
+        self.spec.recovery()?.replaces.as_deref()
+    }
+
     /// Whether the last status shows that a quorum has had data.
     #[must_use]
     pub fn has_begun(&self) -> bool {

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::backup::{AgentSpec, BackupSpec};
-use super::bootstrap::{BootstrapSpec, OldEnsembleSpec};
+use super::bootstrap::{BootstrapSpec, OldEnsembleSpec, RecoverySpec};
 use super::metadata::InheritedMetadata;
 use super::pod_template::{PodTemplate, described};
 use super::protection::{AuthSpec, TlsSpec, also_accept_rule, implied_login_rule};
@@ -446,6 +446,12 @@ impl ZkEnsembleSpec {
     #[must_use]
     pub fn old_ensemble(&self) -> Option<&OldEnsembleSpec> {
         self.bootstrap.as_ref()?.ensemble.as_ref()
+    }
+
+    /// The backup from which this ensemble is restored.
+    #[must_use]
+    pub fn recovery(&self) -> Option<&RecoverySpec> {
+        self.bootstrap.as_ref()?.backup.as_ref()
     }
 
     /// Whether the first voter begins with a snapshot: of a backup, of old volumes, or from a file.

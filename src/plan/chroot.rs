@@ -310,7 +310,12 @@ pub fn claimant(node: &ZkNode) -> Claimant {
     if is_unrecorded && let Some(Time(created)) = &metadata.creation_timestamp {
         set_up_since_ms = Some(created.as_millisecond());
     }
-    Claimant { name: format!("{namespace}/{name}"), set_up_since_ms, holder: None }
+    Claimant {
+        name: format!("{namespace}/{name}"),
+        set_up_since_ms,
+        holder: None,
+        is_restored_in_place: false,
+    }
 }
 
 /// The [`claimant`] for a request that puts the resource in force. The record then names it as the holder.
@@ -323,7 +328,7 @@ pub fn holding_claimant(node: &ZkNode, ensemble: &ZkEnsemble, installation: &str
         ensemble_uid: ensemble.metadata.uid.clone().unwrap_or_default(),
         installation: Some(installation.to_owned()),
     };
-    Claimant { holder: Some(holder), ..claimant }
+    Claimant { holder: Some(holder), is_restored_in_place: ensemble.replaced_uid().is_some(), ..claimant }
 }
 
 /// The limits to send to the servers. None if the resource sets no limit.

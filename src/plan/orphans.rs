@@ -128,8 +128,7 @@ impl Evidence<'_> {
     /// A restore in place gives the ensemble a new uid, and leaves its `ZkNode`s and tenants as they are. So if one is missing, a user
     /// has ended that access since the backup, and the restore must not bring the password back.
     fn was_held_here(&self, holder: &Holder) -> bool {
-        let restore = self.ensemble.spec.bootstrap.as_ref().and_then(|bootstrap| bootstrap.backup.as_ref());
-        let is_restored_in_place = restore.is_some_and(|restore| restore.replaces.is_some());
+        let is_restored_in_place = self.ensemble.replaced_uid().is_some();
         is_restored_in_place || self.ensemble.metadata.uid.as_ref() == Some(&holder.ensemble_uid)
     }
 }

@@ -46,9 +46,10 @@ pub struct Holder {
 }
 
 impl Holder {
-    /// Whether it held the subtree in this `ZkEnsemble` under this installation. Only a user can have removed it then.
-    pub fn is_from(&self, ensemble_uid: &str, installation: &str) -> bool {
-        self.ensemble_uid == ensemble_uid && self.installation.as_deref() == Some(installation)
+    /// Whether `old` is another resource in the same `ZkEnsemble`, under the same installation. Only a user can have removed it then.
+    pub fn follows_deletion_of(&self, old: &Self) -> bool {
+        let is_same_installation = old.installation.is_some() && old.installation == self.installation;
+        is_same_installation && old.ensemble_uid == self.ensemble_uid && old.uid != self.uid
     }
 }
 
@@ -124,6 +125,9 @@ pub struct Claimant {
     /// What the record should name as its holder. It is no guard, so a server that does not know it may ignore it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub holder: Option<Holder>,
+    /// The ensemble of `holder` began with a restore in place. So a record without its uid is from the backup.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_restored_in_place: bool,
 }
 
 /// The deletion of a subtree.

@@ -36,15 +36,6 @@ const KEY: &str = "ensemble.json";
 const POLL: Duration = Duration::from_secs(1);
 const REPEAT: &str = "repeat the command to go on";
 
-fn recovery(ensemble: &ZkEnsemble) -> Option<&RecoverySpec> {
-    ensemble.spec.bootstrap.as_ref()?.backup.as_ref()
-}
-
-/// The uid of the resource that `restored` replaces.
-fn replaced(restored: &ZkEnsemble) -> Option<String> {
-    recovery(restored)?.replaces.clone()
-}
-
 /// Refuses a restore that would stop the ensemble, and then wait: the operator restores only when each voter has shown that it is empty.
 pub(super) async fn check(cluster: &Cluster, ensemble: &ZkEnsemble) -> anyhow::Result<()> {
     let (name, status) = (ensemble.name(), ensemble.status.clone().unwrap_or_default());
@@ -79,8 +70,9 @@ pub(super) async fn unfinished(cluster: &Cluster, name: &str) -> anyhow::Result<
 
     let present = cluster.api::<ZkEnsemble>().get_opt(name).await.map_err(explained)?;
     let has_begun = present.is_none_or(|present| {
-        let is_going = present.metadata.deletion_timestamp.is_some() && present.uid() == replaced(&restored);
-        is_going || replaced(&present) == replaced(&restored)
+        let is_going = present.metadata.deletion_timestamp.is_some()
+            && present.uid().as_deref() == restored.replaced_uid();
+        is_going || present.replaced_uid() == restored.replaced_uid()
     });
     Ok(has_begun.then_some(restored))
 }
@@ -92,7 +84,7 @@ pub(super) async fn resume(
 ) -> anyhow::Result<()> {
     let name = restored.name();
     let RecoverySpec { time, zxid, source, .. } =
-        recovery(&restored).context("the saved restore names no backups")?;
+        restored.spec.recovery().context("the saved restore names no backups")?;
     let point = time.as_ref().or(zxid.as_ref()).map_or("the last write", String::as_str);
     let earlier = format!(
         "an earlier restore of {name} has not ended. It goes to {point} in the backups with the uid {}",
@@ -168,7 +160,7 @@ async fn try_out(cluster: &Cluster, restored: &ZkEnsemble) -> anyhow::Result<()>
 async fn carry_out(cluster: &Cluster, restored: &ZkEnsemble, limit: Duration) -> anyhow::Result<()> {
     let name = restored.name();
     let present = cluster.api::<ZkEnsemble>().get_opt(name).await.map_err(explained)?;
-    if present.is_none_or(|present| replaced(&present) != replaced(restored)) {
+    if present.is_none_or(|present| present.replaced_uid() != restored.replaced_uid()) {
         eprintln!("stopping the members. If this is interrupted, {REPEAT}");
         let stopped = timeout(limit, stop(cluster, restored)).await;
         let late = || {
@@ -197,7 +189,7 @@ async fn carry_out(cluster: &Cluster, restored: &ZkEnsemble, limit: Duration) ->
     println!("{}", Plain(&format!("{name} is restored{data}")));
     println!(
         "the members retain the data from before as replaced-{}: see {}",
-        Plain(&replaced(restored).unwrap_or_default()),
+        Plain(restored.replaced_uid().unwrap_or_default()),
         hint(restored, "aside")
     );
     Ok(())
@@ -228,7 +220,8 @@ async fn return_fields(cluster: &Cluster, restored: &ZkEnsemble) -> anyhow::Resu
 /// Deletes the old resource and its processes, and what the operator remembers of its data.
 async fn stop(cluster: &Cluster, restored: &ZkEnsemble) -> anyhow::Result<()> {
     let name = restored.name();
-    let preconditions = Preconditions { uid: replaced(restored), resource_version: None };
+    let preconditions =
+        Preconditions { uid: restored.replaced_uid().map(str::to_owned), resource_version: None };
     delete::<ZkEnsemble>(cluster, name, &DeleteParams::orphan().preconditions(preconditions)).await?;
 
     // The agent goes first, because it copies the last writes from the members when it stops.

@@ -29,8 +29,7 @@ fn find_secrets<'a>(value: &'a Value, found: &mut BTreeSet<&'a str>) {
 fn notes(ensemble: &ZkEnsemble) -> Vec<String> {
     let (spec, namespace) =
         (json!(ensemble.spec), ensemble.metadata.namespace.as_deref().unwrap_or_default());
-    let store =
-        ensemble.spec.bootstrap.as_ref().and_then(|bootstrap| Some(&bootstrap.backup.as_ref()?.source.store));
+    let store = ensemble.spec.recovery().map(|recovery| &recovery.source.store);
     let credentials = store.map(zk_crd::StoreSpec::secrets).unwrap_or_default();
     let mut secrets: BTreeSet<&str> = credentials.values().map(|key| key.name.as_str()).collect();
     find_secrets(&spec, &mut secrets);

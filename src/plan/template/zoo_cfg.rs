@@ -189,9 +189,7 @@ pub(crate) fn pod_settings(ensemble: &Ensemble, stage: TransitionStage, director
     if let Some(log_dir) = log_dir {
         set(&mut text, "dataLogDir", log_dir);
     }
-    if let Some(id) =
-        ensemble.spec.bootstrap.as_ref().and_then(|bootstrap| bootstrap.backup.as_ref()?.replaces.as_ref())
-    {
+    if let Some(id) = ensemble.replaced_uid() {
         set(&mut text, "data.restoreId", id);
     }
     set(&mut text, "dynamicConfigFile", format!("{directory}/zoo.cfg.dynamic"));

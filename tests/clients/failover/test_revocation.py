@@ -93,6 +93,25 @@ def test_a_successor_ends_the_password_of_a_deleted_resource_but_not_of_a_releas
         assert not reads(first, "/app")
 
 
+@pytest.mark.parametrize("holder_in_backup", [holder("1"), holder("of a deleted ZkNode"), None], ids=["same", "deleted", "none"])
+def test_only_the_present_password_outlives_a_restore_in_place(make_ensemble, holder_in_backup):
+    """Fault: a password that had ended since the backup counted as the previous one, and so worked again."""
+
+    def give_after_restore(login):
+        claimant = {"name": "team/app", "holder": holder("1") | {"ensemble_uid": "restored"}, "is_restored_in_place": True}
+        logins.ask("chroot", chroot_request("/app", login, claimant=claimant))
+
+    logins = start(make_ensemble, required=False)
+    logins.ask("chroot", chroot_request("/app", "app:ended", claimant={"name": "team/app", "holder": holder_in_backup}))
+    with application(logins, "app:ended") as ended, application(logins, "app:present") as present:
+        ended.create("/app/data")
+        give_after_restore("app:present")
+        assert reads(present, "/app/data") and not any(reads(ended, path) for path in ("/app", "/app/data"))
+
+        give_after_restore("app:next")
+        assert reads(present, "/app/data"), "a later change of the password has its usual period"
+
+
 @pytest.mark.full
 def test_a_record_keeps_its_meaning_through_an_upgrade_and_a_rollback(make_ensemble):
     def roll_to(impl):

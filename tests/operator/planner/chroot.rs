@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use serde_json::{from_value, json};
 use zk_crd::{ZkEnsemble, ZkNode};
 use zk_plan::Timestamp;
-use zk_plan::chroot::{CREDENTIALS_LABEL, allowing, check_path, check_secret, rival_namespaces, status};
+use zk_plan::chroot::{
+    CREDENTIALS_LABEL, allowing, check_path, check_secret, holding_claimant, rival_namespaces, status,
+};
 use zk_plan::orphans::{Evidence, Treatment};
 
 fn node() -> ZkNode {
@@ -88,20 +90,29 @@ fn a_resource_uses_only_a_secret_that_is_marked_or_that_it_used_before() {
     assert!(may_use(&old, "database") && !may_use(&old, "other") && !may_use(&edited_at_once, "other"));
 }
 
-/// The treatment of the record of `a/app`, which got `/team` in the ensemble `held_in` under the installation `first`.
+/// [`treatment_in`] an ensemble with these tenants and the uid `this`.
 fn treatment(
     held_in: Option<&str>,
     change: impl FnOnce(&mut Evidence<'_>),
     tenants: &[(&str, &str)],
 ) -> Treatment {
+    let mut ensemble = shared(tenants);
+    ensemble.metadata.uid = Some("this".to_owned());
+    treatment_in(&ensemble, held_in, change)
+}
+
+/// The treatment of the record of `a/app`, which got `/team` in the ensemble `held_in` under the installation `first`.
+fn treatment_in(
+    ensemble: &ZkEnsemble,
+    held_in: Option<&str>,
+    change: impl FnOnce(&mut Evidence<'_>),
+) -> Treatment {
     let holder = held_in
         .map(|uid| json!({ "name": "a/app", "uid": "1", "ensemble_uid": uid, "installation": "first" }));
     let record = json!({ "path": "/team", "claimant": "a/app", "holder": holder, "passwords": "valid" });
-    let mut ensemble = shared(tenants);
-    ensemble.metadata.uid = Some("this".to_owned());
 
     let nodes = [("a".to_owned(), Vec::new())].into();
-    let mut evidence = Evidence { ensemble: &ensemble, installation: "first", nodes, is_crd_deleted: false };
+    let mut evidence = Evidence { ensemble, installation: "first", nodes, is_crd_deleted: false };
     change(&mut evidence);
     evidence.treatment(&from_value(record).expect("a record"))
 }
@@ -126,27 +137,22 @@ fn a_password_ends_when_a_user_ends_the_access() {
 /// Fault: a restore in place brought back the passwords that had ended since the backup.
 #[test]
 fn a_restore_in_place_ends_a_password_again() {
-    let record = json!({
-        "path": "/team", "claimant": "a/app", "passwords": "valid",
-        "holder": { "name": "a/app", "uid": "1", "ensemble_uid": "before", "installation": "first" },
-    });
-    let treatment = |tenants: &[(&str, &str)], change: fn(&mut Evidence<'_>)| {
+    let restored = |tenants: &[(&str, &str)]| {
         let mut ensemble = shared(tenants);
         let backup = json!({ "source": { "destinationPath": "s3://backups" }, "replaces": "before" });
         ensemble.spec.bootstrap = from_value(json!({ "backup": backup })).expect("a restore");
-
-        let nodes = [("a".to_owned(), Vec::new())].into();
-        let mut evidence =
-            Evidence { ensemble: &ensemble, installation: "first", nodes, is_crd_deleted: false };
-        change(&mut evidence);
-        evidence.treatment(&from_value(record.clone()).expect("a record"))
+        ensemble
     };
+    let (with_tenant, without_tenant) = (restored(&[("a", "/team")]), restored(&[]));
+    let unwatched = |evidence: &mut Evidence<'_>| evidence.nodes.clear();
 
-    let team = [("a", "/team")];
-    assert_eq!(treatment(&team, with_node), Treatment::Managed);
-    assert_eq!(treatment(&team, |_| {}), Treatment::Revoke);
-    assert_eq!(treatment(&[], |evidence| evidence.nodes.clear()), Treatment::Revoke);
-    assert_eq!(treatment(&team, |evidence| evidence.nodes.clear()), Treatment::Report);
+    assert_eq!(treatment_in(&with_tenant, Some("before"), with_node), Treatment::Managed);
+    assert_eq!(treatment_in(&with_tenant, Some("before"), |_| {}), Treatment::Revoke);
+    assert_eq!(treatment_in(&without_tenant, Some("before"), unwatched), Treatment::Revoke);
+    assert_eq!(treatment_in(&with_tenant, Some("before"), unwatched), Treatment::Report);
+
+    assert!(holding_claimant(&node(), &with_tenant, "first").is_restored_in_place);
+    assert!(!holding_claimant(&node(), &shared(&[]), "first").is_restored_in_place);
 }
 
 #[test]

@@ -120,6 +120,15 @@ impl Record {
         }
     }
 
+    /// True if a restore in place has brought back the record of `path`, and no resource has held the path since.
+    pub(super) fn is_from_backup(tree: &DataTree, path: &str, claimant: &Claimant) -> bool {
+        let Some(new) = claimant.holder.as_ref().filter(|_| claimant.is_restored_in_place) else {
+            return false;
+        };
+        let Some(record) = Self::stored(tree, path) else { return false };
+        record.holder.is_none_or(|old| old.ensemble_uid != new.ensemble_uid)
+    }
+
     /// True if the path may hold data of another than the claimant.
     pub(super) fn is_adopted(&self, tree: &DataTree, path: &str) -> bool {
         self.creator.is_none() || records_below(tree, path).next().is_some()
@@ -144,9 +153,7 @@ impl Record {
     /// one end, as they would have if the operator had seen the gap between the two.
     pub(super) fn pass_to(&mut self, holder: Option<Holder>) {
         if let (Some(old), Some(new)) = (&self.holder, &holder)
-            && let Some(installation) = &new.installation
-            && old.is_from(&new.ensemble_uid, installation)
-            && old.uid != new.uid
+            && new.follows_deletion_of(old)
         {
             self.expire_previous();
         }
@@ -160,7 +167,7 @@ impl Record {
         self.expire_previous();
     }
 
-    fn expire_previous(&mut self) {
+    pub(super) fn expire_previous(&mut self) {
         for previous in &mut self.previous {
             previous.expired = true;
         }

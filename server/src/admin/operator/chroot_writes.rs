@@ -135,6 +135,11 @@ fn ensure(tree: &DataTree, chroot: &Chroot, rules: &Rules, now_ms: i64) -> Resul
     let mut record = Record::claimed(tree, path, &chroot.claimant, now_ms);
     record.hand_to(acl[0].id.id.to_string(), now_ms, period_ms);
     record.pass_to(chroot.claimant.holder.clone());
+    // A backup cannot tell which of its passwords have ended since, so only that of the Secret goes on.
+    if Record::is_from_backup(tree, path, &chroot.claimant) {
+        record.expire_previous();
+    }
+
     record.limits = chroot.limits;
     // The limits of its tenant apply to them too.
     let guests = acl[1..].iter().filter(|entry| ["digest", "sasl", "x509"].contains(&&*entry.id.scheme));

@@ -105,9 +105,8 @@ pub(super) fn for_agents(desired_state: &DesiredState<'_>) -> Option<Value> {
 
 /// Whether backups go to, or a restore comes from, another place than a volume.
 fn uses_object_store(spec: &ZkEnsembleSpec) -> bool {
-    let restore = spec.bootstrap.as_ref().and_then(|bootstrap| bootstrap.backup.as_ref());
     spec.backup.as_ref().is_some_and(|backup| backup.store.volume.is_none())
-        || restore.is_some_and(|restore| restore.source.store.volume.is_none())
+        || spec.recovery().is_some_and(|restore| restore.source.store.volume.is_none())
 }
 
 /// A policy for `pods`, which are the ensemble's `role`. It limits their egress only if the user chooses that, because the limit also
