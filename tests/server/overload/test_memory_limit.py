@@ -114,9 +114,12 @@ class Administered:
         admin = {"admin.enableServer": "true", "admin.serverPort": self.port, "admin.actsTokenFile": folder / "token", "admin.rateLimiterIntervalInMS": 0}
         self.member = Member(folder, OURS, settings=SETTINGS | admin)
 
+    def request(self, path: str, body: bytes | None = None) -> Request:
+        return Request(f"http://127.0.0.1:{self.port}{path}", body, {"Authorization": "Bearer token"})
+
     def ask(self, path: str, body: bytes | None = None) -> str:
         try:
-            with urlopen(Request(f"http://127.0.0.1:{self.port}{path}", body, {"Authorization": "Bearer token"}), timeout=100) as answer:
+            with urlopen(self.request(path, body), timeout=100) as answer:
                 return answer.read().decode()
         except HTTPError as refusal:
             return refusal.read().decode()
@@ -170,6 +173,22 @@ def test_a_dump_of_long_ephemeral_paths_that_does_not_fit_is_refused(tmp_path: P
     server = Administered(tmp_path)
     with server.filled(itertools.repeat([wire.create("/" + "e" * 500, b"", wire.EPHEMERAL_SEQUENTIAL)] * 500)):
         assert "raise the memory limit" in server.ask("/commands/dump")
+
+
+def test_concurrent_uploads_of_a_snapshot_take_their_memory_in_turn(tmp_path: Path) -> None:
+    """Each upload fits beside the tree, but all of them together exceed the limit."""
+    server, uploads = Administered(tmp_path), 8
+    with limited(server.member):
+        with contextlib.closing(wire.Connection(server.member.port, 600_000, reply_timeout_s=60)) as connection:
+            for number in range(400):
+                assert connection.call("create", wire.create(f"/ballast-{number}", bytes(100_000))).error == 0
+        with urlopen(server.request("/commands/snapshot?streaming=true"), timeout=100) as answer:
+            snapshot = answer.read()
+
+        with ThreadPoolExecutor(uploads) as pool:
+            answers = list(pool.map(lambda _: server.ask("/commands/restore", snapshot), range(uploads)))
+        assert [json.loads(answer)["error"] for answer in answers] == [None] * uploads
+    server.member.kill()
 
 
 def test_sessions_that_clients_leave_open_are_bounded(tmp_path: Path) -> None:
