@@ -32,7 +32,7 @@ pub fn print(config: &Config, as_json: bool, out: &mut dyn Write) -> anyhow::Res
     let secure = plain.is_none() || config.protection.client_forced;
     let address = plain
         .or(config.protection.secure_client_port.as_ref())
-        .context("the configuration has no client port")?;
+        .context("the configuration has no client port: set clientPort in zoo.cfg, and restart the server")?;
     let host = if address.is_wildcard() { "localhost" } else { &address.host };
     let answer = ask(config, host, address.port, secure);
     // Probes look for words such as `leader` on standard output, so the reason goes only into the error.

@@ -9,8 +9,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use zk_core::config::{
-    ClientPorts, Configurations, EpochSpan, HostPort, Membership, OnUnusable, PeerConfig, Rules, SyncLimits,
-    Timing,
+    Configurations, EpochSpan, HostPort, Membership, OnUnusable, PeerConfig, Rules, SyncLimits, Timing,
 };
 use zk_core::intake::IntakeLimits;
 use zk_jute::ServerId;
@@ -236,7 +235,7 @@ fn build(settings: &mut Settings, sources: &Sources, initial_text: String) -> Op
 
     storage.my_id = configured_id;
     storage.members_version = committed.map_or(0, |members| members.version);
-    storage.ports_from_line = own_line.as_ref().map(ClientPorts::in_line).unwrap_or_default();
+    storage.line_with_ports.clone_from(&own_line);
 
     // A standalone server may have a server line too, but it belongs to no ensemble.
     let (members, own_line, member_files) =
@@ -350,7 +349,7 @@ fn read_storage(settings: &mut Settings) -> Option<StorageConfig> {
         member_files: None,
         members_version: 0,
         written_list: None,
-        ports_from_line: ClientPorts::default(),
+        line_with_ports: None,
         disk_low,
         disk_critical,
         restore_id: read_restore_id(settings),

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use zk_core::config::{ClientPorts, HostPort, Membership, PeerConfig, ServerLine};
+use zk_core::config::{HostPort, Membership, PeerConfig, ServerLine};
 use zk_jute::ServerId;
 use zk_store::{Compression, FileDisk, MemberFiles};
 
@@ -118,8 +118,8 @@ pub struct StorageConfig {
     pub member_files: Option<MemberFiles<FileDisk>>,
     /// The version of the committed configuration in those files.
     pub members_version: i64,
-    /// The client ports that this member took from its server line at the start.
-    pub ports_from_line: ClientPorts,
+    /// This member's server line at the start. The storage thread keeps the newest one that has a client port.
+    pub line_with_ports: Option<ServerLine>,
     /// Present with `reconfigEnabled`, unless the operator writes the configuration file.
     pub written_list: Option<WrittenList>,
 }

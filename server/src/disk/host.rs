@@ -25,9 +25,18 @@ impl Host for Storage {
     }
 
     fn point_to(&self, members: &Membership, text: &str, pointer: &str) -> String {
-        let line = self.config.my_id.and_then(|id| members.line(id));
-        let decided = line.map(|line| ClientPorts::decided_by(line, self.config.ports_from_line));
-        static_file::with_pointer(text, pointer, decided.unwrap_or_default())
+        let Some(line) = self.config.my_id.and_then(|id| members.line(id)) else {
+            return static_file::with_pointer(text, pointer, ClientPorts::default());
+        };
+        let earlier = self.config.line_with_ports.as_ref();
+        let decided = ClientPorts::decided_by(line, earlier.map(ClientPorts::in_line).unwrap_or_default());
+        let mut edited = static_file::with_pointer(text, pointer, decided);
+
+        // A line without client ports leaves those of the earlier line open, so the next start must open them too.
+        if let Some(earlier) = earlier.filter(|_| !line.has_client_port()) {
+            edited += &static_file::lacking_port_keys(text, earlier);
+        }
+        edited
     }
 
     fn recover(

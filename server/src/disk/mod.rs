@@ -276,6 +276,10 @@ impl Storage {
             }
             PersistOp::WriteMembers(members) if result.is_ok() => {
                 self.config.members_version = members.version;
+                let own_line = self.config.my_id.and_then(|id| members.line(id));
+                if let Some(line) = own_line.filter(|line| line.has_client_port()) {
+                    self.config.line_with_ports = Some(line.clone());
+                }
                 self.protect_members();
                 self.warn_if_overruled(members);
             }

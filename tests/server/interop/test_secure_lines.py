@@ -127,6 +127,26 @@ def test_a_member_without_a_certificate_keeps_its_secure_port_closed_and_still_r
     assert member.start().mode() == "follower" and not listens(lines.secure[1])
 
 
+@pytest.mark.skipif(OURS == JAVA, reason="a Java server has no client port after its restart")
+@pytest.mark.parametrize("is_removed_first", [False, True])
+def test_the_ports_that_a_line_without_any_leaves_open_outlast_a_restart(make_lines, is_removed_first):
+    """Fault: neither the line nor zoo.cfg named a client port, so the member came back without one."""
+    lines = make_lines([OURS] * 3)
+    lines.start([lines.line(sid) for sid in (1, 2, 3)])
+    member = lines.members[1].wait_ready()
+    lines.members[2].wait_ready()
+
+    with client(lines.members[3].address) as zk:
+        if is_removed_first:
+            zk.reconfig(joining=None, leaving="1", new_members=None)
+        zk.reconfig(joining=None, leaving=None, new_members=",".join([lines.peers[1], lines.line(2), lines.line(3)]))
+    wait_until(lambda: f"clientPort={lines.plain[1]}" in member.config.read_text(), 30, "zoo.cfg has the port")
+
+    member.stop()
+    member.start()
+    lines.write_with_tls(1)
+
+
 @pytest.mark.full
 @pytest.mark.skipif(OURS == JAVA, reason="a Java server opens the plain port again")
 def test_a_plain_port_that_a_reconfig_has_closed_stays_closed_although_zoo_cfg_named_it(make_lines):

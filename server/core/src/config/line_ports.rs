@@ -33,7 +33,7 @@ impl ClientPorts {
     /// For example, a change from `;2181;2281` to `;;2281` decides both ports, and closes the plain one. A line without any
     /// client port decides none.
     pub fn decided_by(line: &ServerLine, earlier: Self) -> Self {
-        if line.client_addresses().next().is_none() {
+        if !line.has_client_port() {
             return Self::default();
         }
         earlier.with_those_in(line)

@@ -87,7 +87,7 @@ fn changed(present: &Membership, change: &ReconfigRequest<'_>, rules: &Rules) ->
         let id = parse_id(key.trim().rsplit('.').next().unwrap_or_default())?;
         let line = ServerLine::parse(line.trim(), rules.multi_address)
             .map_err(|why| format!("server.{id}: {why}"))?;
-        if !has_client_port(&line)
+        if !line.has_client_port()
             && let Some(why) = need_for_client_port(present, id)
         {
             return Err(format!("server.{id}: a client port must follow, behind a semicolon, because {why}"));
@@ -100,16 +100,12 @@ fn changed(present: &Membership, change: &ReconfigRequest<'_>, rules: &Rules) ->
 /// Why a new line for the member `id` must have a client port, if it must. Upstream always demands one, although it overrides the
 /// `clientPortAddress` of a member that takes its port from `zoo.cfg`.
 fn need_for_client_port(present: &Membership, id: ServerId) -> Option<&'static str> {
-    if present.line(id).is_some_and(has_client_port) {
+    if present.line(id).is_some_and(ServerLine::has_client_port) {
         return Some("its present line has one, so its zoo.cfg may no longer have clientPort");
     }
 
-    let all_have_one = present.members.values().all(|member| has_client_port(&member.line));
+    let all_have_one = present.members.values().all(|member| member.line.has_client_port());
     all_have_one.then_some("all other lines have one, and clients may read their servers from them")
-}
-
-fn has_client_port(line: &ServerLine) -> bool {
-    line.client_addresses().next().is_some()
 }
 
 fn parts(list: Option<&str>) -> impl Iterator<Item = &str> {
@@ -125,6 +121,11 @@ fn check(next: Membership, rules: &Rules) -> Result<Membership, String> {
         let (id, line) = (member.id, &member.line);
         if line.quorum.len() > 1 && !rules.multi_address {
             return Err(format!("server.{id}: several addresses need multiAddress.enabled=true"));
+        }
+        if let Some(port) = line.taken_client_port() {
+            return Err(format!(
+                "server.{id}: the client port {port} is its quorum port or its election port too"
+            ));
         }
         // Upstream accepts such lines. No member has to reach an observer, and members on the same machine do reach a
         // voter.
@@ -194,6 +195,15 @@ mod tests {
         let without_its_port = ReconfigRequest { joining: Some("server.2=b:1:2"), ..ANY };
         let refused = judge_with(&present, without_its_port, &[1, 2], &Rules::default());
         assert_eq!(refused, Err(ErrorCode::BadArguments));
+    }
+
+    /// Fault: the member closed its client port, and could not open the new one.
+    #[test]
+    fn a_client_port_must_differ_from_the_ports_for_members_on_its_address() {
+        let join = |line| judge(ReconfigRequest { joining: Some(line), ..ANY }, &[1, 2, 3]).map(drop);
+        assert_eq!(join("4=d:1:2:observer;2"), Err(ErrorCode::BadArguments));
+        assert_eq!(join("4=d:1:2:observer;9;1"), Err(ErrorCode::BadArguments));
+        assert_eq!(join("4=d:1:2:observer;e:2"), Ok(()));
     }
 
     #[test]

@@ -112,6 +112,20 @@ impl ServerLine {
         self.client.iter().chain(&self.secure_client)
     }
 
+    pub const fn has_client_port(&self) -> bool {
+        self.client.is_some() || self.secure_client.is_some()
+    }
+
+    /// A client port that could not open, because the member has it for the quorum or for elections.
+    pub fn taken_client_port(&self) -> Option<u16> {
+        let is_taken = |client: &&HostPort| {
+            let mut on_that_port =
+                self.quorum.iter().chain(&self.election).filter(|own| own.port == client.port);
+            on_that_port.any(|own| own.host == client.host || own.is_wildcard() || client.is_wildcard())
+        };
+        self.client_addresses().find(is_taken).map(|client| client.port)
+    }
+
     /// Adds one `host:quorum:election[:role]`; the role, if given, is true for a participant.
     fn add_address(&mut self, text: &str) -> Result<Option<bool>, String> {
         let (host, rest) = split_host(text)?;

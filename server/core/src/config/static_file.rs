@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{ClientPorts, properties};
+use super::{ClientPorts, ServerLine, properties};
 
 /// The text of `zoo.cfg` with `dynamicConfigFile=pointer` in place of the members it names. The keys of a client port go too
 /// if the member's line in the dynamic file decides that port, because the two would have to stay equal.
@@ -32,14 +32,30 @@ pub fn with_pointer(text: &str, pointer: &str, decided_by_line: ClientPorts) -> 
             whole.iter().for_each(|line| kept.extend([line, "\n"]));
         }
     }
-    kept.push_str(&format!("dynamicConfigFile={}\n", pointer.replace('\\', "\\\\")));
-    kept
+    kept + &property_line("dynamicConfigFile", pointer)
+}
+
+/// The keys for each client port of `line` that the `text` of `zoo.cfg` lacks, as lines to append.
+pub fn lacking_port_keys(text: &str, line: &ServerLine) -> String {
+    let found = properties::parse("zoo.cfg", text);
+    let mut lines = String::new();
+    for (key, address) in [("clientPort", &line.client), ("secureClientPort", &line.secure_client)] {
+        let Some(address) = address else { continue };
+        if found.iter().all(|property| property.key != key) {
+            lines += &property_line(key, &address.port.to_string());
+            lines += &property_line(&format!("{key}Address"), &address.host);
+        }
+    }
+    lines
+}
+
+fn property_line(key: &str, value: &str) -> String {
+    format!("{key}={}\n", value.replace('\\', "\\\\"))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::ServerLine;
 
     const TEXT: &str = "# ours\ntickTime=2000\nclientPort=2181\nclientPortListenBacklog=9\nserver.1=a:1:2\n\
                         server.2 = b:1:2:\\\n   observer\n\n# kept\ngroup.1=1\\\n#2\nweight.1=1\npeerType=observer\ndataDir=/d";
@@ -53,6 +69,12 @@ mod tests {
         let line = ServerLine::parse("a:1:2;2181", false).expect("a line");
         let next = with_pointer(&edited, "/c/zoo.cfg.dynamic.6", ClientPorts::in_line(&line));
         assert_eq!(next, kept.replace("clientPort=2181\n", "").replace("dynamic.5", "dynamic.6"));
+    }
+
+    #[test]
+    fn only_the_ports_without_a_key_get_one() {
+        let line = ServerLine::parse("a:1:2;2181;[::1]:2281", false).expect("a line");
+        assert_eq!(lacking_port_keys(TEXT, &line), "secureClientPort=2281\nsecureClientPortAddress=::1\n");
     }
 
     #[test]
