@@ -99,7 +99,7 @@ fn a_standalone_server_that_joins_an_ensemble_keeps_its_history() {
         join_late(&mut ensemble, new);
         let member = &ensemble.members[0];
         assert_eq!((count(member, "old"), kept_nodes(member, "old")), (0, 100), "{extra}");
-        assert!(member.log().contains("the leader never had the data of this member"));
+        assert!(member.log().contains("the leader may never have had the data of this member"));
     }
 }
 
@@ -227,24 +227,26 @@ fn members_that_suspect_a_leader_of_divergence_still_form_a_quorum() {
     let dir = tempfile::tempdir().expect("directory");
     let mut ensemble = Ensemble::below(dir.path(), 3);
     ensemble.start();
-    write(&ensemble.members[0], "old", 50);
+    write(&ensemble.members[1], "old", 10);
     ensemble.members.iter_mut().for_each(Member::kill);
-    for member in &mut ensemble.members[1..] {
-        fs::remove_dir_all(member.data().join("version-2")).expect("wipe");
-        member.spawn_initialized();
+    for index in [0, 2] {
+        fs::remove_dir_all(ensemble.members[index].data().join("version-2")).expect("wipe");
+        ensemble.members[index].spawn_initialized();
     }
-    write(&ensemble.members[1], "new", 10);
-    assert_eq!(count(&ensemble.members[2], "new"), 10);
-    ensemble.members[1..].iter_mut().for_each(Member::kill);
-    // A match zxid would tell member 2 that it was restored to an older state, before it can suspect a divergence. The first
+    write(&ensemble.members[0], "new", 50);
+    for index in [0, 2] {
+        ensemble.members[index].kill();
+    }
+
+    // A match zxid would tell member 1 that it was restored to an older state, before member 2 can suspect a divergence. The first
     // tick writes the file, so it may be missing.
-    let _ = fs::remove_file(ensemble.members[0].data().join("version-2/lineage"));
+    let _ = fs::remove_file(ensemble.members[1].data().join("version-2/lineage"));
     // Member 1 has the longer log. It leads member 2, which suspects it of divergence.
     ensemble.members[1].forget_log();
     ensemble.members[..2].iter_mut().for_each(|member| member.spawn(&[]));
     eventually("the suspected divergence", || ensemble.members[1].log().contains("asks for its snapshot"));
     eventually("two members serve", || ensemble.members[..2].iter().all(is_synced));
-    assert_eq!((count(&ensemble.members[1], "old"), kept_nodes(&ensemble.members[1], "new")), (50, 10));
+    assert_eq!((count(&ensemble.members[1], "new"), kept_nodes(&ensemble.members[1], "old")), (50, 10));
 }
 
 #[test]
