@@ -149,7 +149,8 @@ image_of() {
   fi
 }
 
-has_data() { [[ -n $(ls -A "$1/version-2" 2>/dev/null) || (-d $1/version-2 && ! -r $1/version-2) || (-d $1 && ! -x $1) ]]; }
+has_data() { [[ -n $(ls -A "$1/version-2" 2>/dev/null) ]] || is_unreadable "$1"; }
+is_unreadable() { [[ (-d $1/version-2 && ! -r $1/version-2) || (-d $1 && ! -x $1) ]]; }
 has_files() { [[ -n $(find "$1/version-2/" -name "$2.*" "${@:3}" 2>/dev/null) ]]; }
 is_mount() { grep -qs "^\([^ ]* \)\{4\}$1 " /proc/self/mountinfo; }
 is_on_volume() { [[ -n $1 ]] && { is_mount "$1" || is_on_volume "${1%/*}"; }; }
@@ -210,7 +211,7 @@ fail_with_remedy() {
 choose_log() {
   local place found=() places=("$ZOO_DATA_DIR" /datalog) inner=$CONFLUENT_DATA/log
   [[ $ZOO_DATA_DIR != "$CONFLUENT_DATA" ]] || places+=("$inner" "$CONFLUENT_LOG")
-  for place in "${places[@]}"; do ! has_files "$place" log || found+=("$place"); done
+  for place in "${places[@]}"; do ! { has_files "$place" log || is_unreadable "$place"; } || found+=("$place"); done
   [[ -z ${found[1]} ]] || fail_with_remedy "both $found and ${found[1]} have transaction logs. To go on," \
     "move away the version-2 with the logs that you do not want, and the files in $ZOO_DATA_DIR/version-2 that were written with them"
   ZOO_DATA_LOG_DIR=${found:-$ZOO_DATA_DIR}

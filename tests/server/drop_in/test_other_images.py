@@ -169,6 +169,9 @@ def test_confluents_variables_form_an_ensemble_with_logins_and_tls(engine, secre
         command = ["bash", "-c", f"ZOOKEEPER_SERVER_ID={host[-1]} exec /etc/confluent/docker/run"]
         servers = ";".join(MEMBERS).replace(host, "0.0.0.0")
         members.append(Container(engine, host, command, secrets | engine.volumes(host, *CONFLUENT), ZOOKEEPER_SERVERS=servers, **variables))
+    # The host of the second member runs the client, so the others must not wait for it.
+    for member in members:
+        member.until("zk-server initialize --config /conf/zoo.cfg")
     members[0].until(cli("ls /", "zoo1:2182", login="bob", tls=True))
     create_with_kazoo(engine, secrets, 2182, "bob", "other")
     members[0].until(cli("stat /a", "zoo3:2182", login="bob", tls=True))
