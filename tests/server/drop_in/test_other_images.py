@@ -110,6 +110,9 @@ def test_the_pods_of_bitnamis_chart_form_an_ensemble_with_logins_tls_and_metrics
     one = pod("zoo1")
     one.until(HEALTHCHECK)
     two, stranger = pod("zoo2"), pod("zoo3", ZOO_QUORUM_LEARNER_PASSWORD="guess")
+    # The stranger cannot tell the others that it has no data.
+    for member in (one, two):
+        member.until(f"zk-server initialize --config {BITNAMI_CONF}/zoo.cfg")
     one.until("zkServer.sh status")
     assert "sasl: alice" in one.until("/opt/bitnami/zookeeper/bin/zkCli.sh -server localhost:2182 whoami")
     create_with_kazoo(engine, secrets, 3181, "alice", SECRET)
