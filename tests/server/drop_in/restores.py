@@ -69,6 +69,12 @@ def stop(hosts):
     hosts.stop()
 
 
+def stop_leader_last(hosts):
+    """A leader that stops beside its followers may hand over. Only its successor then has the last transaction."""
+    hosts.stop(*(member.sid for member in hosts.running() if member.mode() != "leader"))
+    hosts.stop()
+
+
 def kill(hosts):
     hosts.kill()
 
@@ -159,7 +165,7 @@ TABLE = [
         "old files copied in on one, one missed an election, third gone",
         NEW,
         (OTHER, SERVES),
-        [*STOPPED, start_without_first, stop, run(RESET, 2), run(COPY_IN, 2)],
+        [stop, run(BACK_UP, 1), start, day2, stop_leader_last, start_without_first, stop_leader_last, run(RESET, 2), run(COPY_IN, 2)],
         order=(1, 2),
     ),
     Row("old files moved in on all", OLD, (SERVES, REMEDY), [stop, run(BACK_UP, 1), run(STAGE), start, day2, stop, run(RESET), run(MOVE_IN)], like_damage=True),
