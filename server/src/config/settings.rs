@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use zk_core::config::{HostPort, Membership, PeerConfig, ServerLine};
+use zk_core::config::{ClientPorts, HostPort, Membership, PeerConfig, ServerLine};
 use zk_jute::ServerId;
 use zk_store::{Compression, FileDisk, MemberFiles};
 
@@ -122,6 +122,13 @@ pub struct StorageConfig {
     pub line_with_ports: Option<ServerLine>,
     /// Present with `reconfigEnabled`, unless the operator writes the configuration file.
     pub written_list: Option<WrittenList>,
+}
+
+impl StorageConfig {
+    /// The client ports of [`Self::line_with_ports`].
+    pub fn ports_from_line(&self) -> ClientPorts {
+        self.line_with_ports.as_ref().map(ClientPorts::in_line).unwrap_or_default()
+    }
 }
 
 /// The port for clients.

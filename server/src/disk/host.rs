@@ -28,12 +28,13 @@ impl Host for Storage {
         let Some(line) = self.config.my_id.and_then(|id| members.line(id)) else {
             return static_file::with_pointer(text, pointer, ClientPorts::default());
         };
-        let earlier = self.config.line_with_ports.as_ref();
-        let decided = ClientPorts::decided_by(line, earlier.map(ClientPorts::in_line).unwrap_or_default());
+        let decided = ClientPorts::decided_by(line, self.config.ports_from_line());
         let mut edited = static_file::with_pointer(text, pointer, decided);
 
         // A line without client ports leaves those of the earlier line open, so the next start must open them too.
-        if let Some(earlier) = earlier.filter(|_| !line.has_client_port()) {
+        if !line.has_client_port()
+            && let Some(earlier) = &self.config.line_with_ports
+        {
             edited += &static_file::lacking_port_keys(text, earlier);
         }
         edited

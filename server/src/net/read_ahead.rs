@@ -2,6 +2,8 @@
 //!
 //! Such a client's requests wait, and so its writes block. But kazoo reads nothing while it waits to write, so both sides would wait until
 //! the session ends. [`ReadAhead`] extends the socket's receive buffer for that case: it keeps bytes unparsed, and returns them in order.
+//!
+//! The core's look-ahead has another job: it finds the pings of a client that does read, behind requests that wait for a limit.
 
 use std::collections::VecDeque;
 use std::io;
@@ -14,6 +16,7 @@ use tokio::time::{Instant, sleep_until};
 
 /// A client that reads while it writes makes room in its socket sooner than this. So its pipeline takes none of the memory.
 const STALL: Duration = Duration::from_millis(20);
+/// The bytes of one read, which the pool must have free.
 const READ_MAX: usize = 64 << 10;
 /// What a chunk costs in addition to its bytes.
 const CHUNK_OVERHEAD: usize = 128;
@@ -96,6 +99,7 @@ impl ReadAhead {
         match read_socket(&mut buffer) {
             Ok(0) => self.has_ended = true,
             Ok(read) => {
+                // A copy of its own size, so that a ping does not hold the memory of a whole read.
                 let bytes = Bytes::copy_from_slice(&buffer);
                 self.chunks.push_back(Chunk { bytes, _memory: room.0.split(read + CHUNK_OVERHEAD) });
             }
@@ -129,6 +133,7 @@ impl ReadAhead {
         oldest.bytes.advance(len);
 
         self.chunks.pop_front_if(|chunk| chunk.bytes.is_empty());
+        // The pool no longer counts the places in the queue.
         if self.chunks.is_empty() {
             self.chunks.shrink_to_fit();
         }

@@ -26,7 +26,7 @@ use crate::handle::Message;
 use crate::mailbox::Mailbox;
 use crate::metrics::RecentSummaries;
 use crate::net::connections::Admission;
-use crate::net::read_ahead::{ReadAhead, Room};
+use crate::net::read_ahead::ReadAhead;
 use crate::net::stream::Stream;
 
 /// Bytes read at once from a client that sends much.
@@ -188,7 +188,8 @@ impl ClientConnection {
                     Err(error) => self.connection_lost(&error),
                 },
                 room = self.read_ahead.room(self.stream.readable()), if !reading => {
-                    if let Err(error) = room.and_then(|room| self.receive_ahead(room)) {
+                    let read_socket = |buffer: &mut BytesMut| self.stream.try_read_buf(buffer);
+                    if let Err(error) = room.and_then(|room| self.read_ahead.fill(room, read_socket)) {
                         self.connection_lost(&error);
                     }
                 }
@@ -368,10 +369,6 @@ impl ClientConnection {
         }
     }
 
-    fn receive_ahead(&mut self, room: Room) -> io::Result<()> {
-        self.read_ahead.fill(room, |buffer| self.stream.try_read_buf(buffer))
-    }
-
     fn connection_lost(&mut self, error: &io::Error) {
         self.conn.close(CloseReason::PeerClosed(error.to_string()));
     }
@@ -414,7 +411,7 @@ impl ClientConnection {
 
     /// Reports the end to the core, logs the reason, and sends the last answers.
     async fn finish(&mut self) {
-        // The pool no longer counts it.
+        // The end may take long. The pool for requests no longer counts the input, and others may need that for reading ahead.
         self.input = BytesMut::new();
         self.read_ahead = ReadAhead::new(&self.port.read_ahead);
         self.port.wake_waiting_connection();

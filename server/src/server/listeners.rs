@@ -111,8 +111,7 @@ pub(super) fn serve(
 impl Port {
     async fn follow(mut self, mut changes: watch::Receiver<Option<Configurations>>) {
         let (kind, members) = (self.kind, self.members.clone());
-        let mut earlier_ports =
-            self.config.storage.line_with_ports.as_ref().map(ClientPorts::in_line).unwrap_or_default();
+        let mut earlier_ports = self.config.storage.ports_from_line();
         let port_at_start = self.address.first().map(|address| address.port);
         let mut named = || {
             let line = members.own_line()?;

@@ -234,6 +234,7 @@ fn members_that_suspect_a_leader_of_divergence_still_form_a_quorum() {
         ensemble.members[index].spawn_initialized();
     }
     write(&ensemble.members[0], "new", 50);
+    assert_eq!(count(&ensemble.members[2], "new"), 50);
     for index in [0, 2] {
         ensemble.members[index].kill();
     }

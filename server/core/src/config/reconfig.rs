@@ -100,6 +100,7 @@ fn changed(present: &Membership, change: &ReconfigRequest<'_>, rules: &Rules) ->
 /// Why a new line for the member `id` must have a client port, if it must. Upstream always demands one, although it overrides the
 /// `clientPortAddress` of a member that takes its port from `zoo.cfg`.
 fn need_for_client_port(present: &Membership, id: ServerId) -> Option<&'static str> {
+    // Our server would write the key back, but a Java server does not, and `zoo.cfg` may be read-only.
     if present.line(id).is_some_and(ServerLine::has_client_port) {
         return Some("its present line has one, so its zoo.cfg may no longer have clientPort");
     }
@@ -122,6 +123,7 @@ fn check(next: Membership, rules: &Rules) -> Result<Membership, String> {
         if line.quorum.len() > 1 && !rules.multi_address {
             return Err(format!("server.{id}: several addresses need multiAddress.enabled=true"));
         }
+        // The member would close its present client port, and could not open this one.
         if let Some(port) = line.taken_client_port() {
             return Err(format!(
                 "server.{id}: the client port {port} is its quorum port or its election port too"

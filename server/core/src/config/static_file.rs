@@ -1,5 +1,6 @@
 //! What `reconfig` makes of `zoo.cfg` (upstream `QuorumPeerConfig.editStaticConfig`): a pointer to the dynamic file
-//! replaces the lines of the members. Everything else stays, comments too.
+//! replaces the lines of the members. The keys of the client ports go or come back, as [`ClientPorts`] decides. Everything
+//! else stays, comments too.
 
 use std::collections::BTreeSet;
 
