@@ -1,8 +1,7 @@
 //! What a member does about a disk that fills up.
 //!
 //! The member takes snapshots so that a purge can remove logs. If its appends outrun the snapshots, they are
-//! held in memory until a snapshot has freed space, for at most half of syncLimit. The adapter
-//! measures the free space.
+//! held in memory until a snapshot has freed space: see `zab/member/space.rs`. The adapter measures the free space.
 //!
 //! A leader with hardly any free space (`DiskHeadroom::Critical`) hands over to a follower. It does not know whether that one has
 //! more, because a Java follower could not tell it. As long as such a member leads, it refuses writes that add data. Writes that

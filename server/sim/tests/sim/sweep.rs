@@ -127,10 +127,11 @@ fn keeping_the_trace_does_not_change_the_run() {
 /// Neither `snapCount` nor a periodic purge helps, and a run logs more than its volume holds.
 ///
 /// Faults: with seed 0, a leader's snapshot took the last free bytes before the old files went. With seed 35, each purge of the leader
-/// ended a DIFF from its logs, and the learner logged one after the other without a snapshot.
+/// ended a DIFF from its logs, and the learner logged one after the other without a snapshot. With seed 84, all held appends went into
+/// the queue of a disk that was still busy with the earlier ones.
 #[test]
 fn members_stay_within_small_volumes() {
-    for seed in (0..seeds() / 100 + 1).chain([35]) {
+    for seed in (0..seeds() / 100 + 1).chain([35, 84]) {
         let options = Options {
             volume: Some(64 << 10),
             prealloc: 0,
@@ -148,6 +149,8 @@ fn members_stay_within_small_volumes() {
             disk_most: 3 * MS,
             clients: 4,
             think: 10 * MS,
+            // In some runs these clients ask for more than the members can do, and would give up on a queue that moves.
+            session_timeout_ms: 2_000,
             safety: 8_000 * MS,
             ..Options::swarm(seed)
         };

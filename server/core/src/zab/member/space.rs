@@ -2,7 +2,8 @@
 //!
 //! A purge can remove a log only after a snapshot covers it, and the writes under way can be larger than a small volume. So when
 //! the log outruns the snapshots, the member holds further appends: they are in the journal, but do not go
-//! to the disk until a snapshot has freed space. A held append is not acknowledged, and waits for at most half of syncLimit.
+//! to the disk until a snapshot has freed space. A held append is not acknowledged, so its wait has a
+//! [deadline](MemberState::held_append_deadline).
 //!
 //! The budget follows the free space. `log_max` is the most bytes that the log should have after the newest complete snapshot.
 
@@ -55,9 +56,14 @@ impl MemberState {
         self.clients.outstanding_bytes() as u64 <= self.snapshots.log_max() / 2
     }
 
-    /// When the oldest held append goes to the disk in any case. A missing acknowledgement ends the role after syncLimit, so the
-    /// wait takes only half of that.
+    /// When the oldest held append goes to the disk in any case. `None` while the disk has other work, behind which the append would
+    /// be acknowledged no sooner.
     pub(crate) fn held_append_deadline(&self) -> Option<Instant> {
+        self.end_of_hold().filter(|_| self.io.depth() == 0)
+    }
+
+    /// A missing acknowledgement ends the role after syncLimit, so the oldest held append waits only for half of that.
+    fn end_of_hold(&self) -> Option<Instant> {
         let since = self.io.held_since()?;
         Some(since.plus_ms(self.ticks_ms(self.config.sync_limit.max(1)) / 2))
     }
@@ -84,6 +90,12 @@ impl MemberState {
         true
     }
 
+    /// True if the next transaction to apply is committed, and is not held.
+    fn applies_without_links(&self) -> bool {
+        let is_committed = self.journal.committed() > self.journal.applied();
+        is_committed && self.journal.unapplied_bytes() > self.io.held_bytes()
+    }
+
     /// True if the log may grow. `coming` is the bytes in the journal that are neither held nor handed to the disk.
     fn log_may_grow(&self, coming: usize) -> bool {
         // The snapshot policy counts only applied transactions. So it must be told of those that the disk has got beyond them.
@@ -107,13 +119,19 @@ impl Ctx<'_> {
 
     /// Hands held appends to the disk as far as the budget allows, and those that cannot wait any longer.
     pub(crate) fn release_appends(&mut self, will_serve: bool, reads_links: bool) {
-        // A wait needs a snapshot that ends it. Another one can begin only if the role will serve and reads its links, which
-        // bring commits and acknowledgements.
-        let waiting_helps = will_serve && (reads_links || self.member.snapshots.is_in_flight());
+        // A wait needs a snapshot that ends it. Another one begins only if the role will serve and applies more: transactions that
+        // the disk has got, or those for which its links bring commits and acknowledgements.
+        let waiting_helps = |member: &MemberState| {
+            will_serve && (reads_links || member.snapshots.is_in_flight() || member.applies_without_links())
+        };
 
-        while let Some(deadline) = self.member.held_append_deadline()
-            && (!waiting_helps || deadline <= self.now.mono || self.member.log_may_grow(0))
-        {
+        // All overdue appends go together, so that they share an fsync.
+        let is_disk_idle = self.member.held_append_deadline().is_some();
+        while let Some(end) = self.member.end_of_hold() {
+            let is_overdue = is_disk_idle && end <= self.now.mono;
+            if waiting_helps(self.member) && !is_overdue && !self.member.log_may_grow(0) {
+                return;
+            }
             self.member.io.release_one(self.out);
         }
     }
