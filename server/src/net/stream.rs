@@ -195,6 +195,26 @@ impl Stream {
         }
     }
 
+    /// As [`Self::try_write`], for packets to a client. The last one begins at `last_packet`, and gets TLS records of its own.
+    ///
+    /// kazoo reads one packet whenever its socket is readable, and overlooks those that its TLS layer has already decrypted. The last
+    /// record keeps the socket readable until kazoo has read all packets before it.
+    ///
+    /// # Errors
+    /// As [`Self::try_read_buf`].
+    pub fn try_write_packets(&mut self, bytes: &[u8], last_packet: usize) -> io::Result<usize> {
+        let earlier = &bytes[..last_packet];
+        if !earlier.is_empty()
+            && let Self::Tls(protected) = self
+            && let TlsStream::Server(stream) = &mut protected.stream
+        {
+            // They only go into the buffer, so that one system call sends them with the last packet.
+            let buffered = stream.get_mut().1.writer().write(earlier)?;
+            return if buffered > 0 { Ok(buffered) } else { self.try_write(earlier) };
+        }
+        self.try_write(bytes)
+    }
+
     /// Sends some of `bytes`, and what is buffered. It asks the system whatever the runtime knows of the socket, so it also works
     /// while the runtime stands still. Pending if the socket takes nothing.
     pub fn poll_send(&mut self, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {

@@ -311,7 +311,7 @@ impl ClientConnection {
     fn send(&mut self, now: Now) -> bool {
         let mut sent_any = false;
         while !self.conn.output().is_empty() {
-            match self.stream.try_write(self.conn.output()) {
+            match self.write_output() {
                 Ok(sent) => {
                     self.conn.consume_output(sent);
                     sent_any = true;
@@ -336,6 +336,10 @@ impl ClientConnection {
             self.connection_lost(&error);
         }
         sent_any
+    }
+
+    fn write_output(&mut self) -> io::Result<usize> {
+        self.stream.try_write_packets(self.conn.output(), self.conn.output_before_last_packet())
     }
 
     fn receive(&mut self) {
@@ -435,7 +439,7 @@ impl ClientConnection {
     async fn send_last(&mut self) -> io::Result<()> {
         while !self.conn.output().is_empty() {
             timeout(CLOSE_TIMEOUT, self.stream.writable()).await??;
-            match self.stream.try_write(self.conn.output()) {
+            match self.write_output() {
                 Ok(sent) => self.conn.consume_output(sent),
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
                 Err(error) => return Err(error),

@@ -42,6 +42,21 @@ def secure_client(address, authority, store):
     return client(address, **certificates.options(authority, store))
 
 
+def test_kazoo_gets_answers_that_the_server_sends_together(secured, authority, client_store):
+    """Fault: they shared a TLS record, so kazoo overlooked all but the first until the answer to its next ping came."""
+    ping_after_s = 200
+    address = secured("p12", maxSessionTimeout=3000 * ping_after_s)
+    with client(address, timeout=3 * ping_after_s, **certificates.options(authority, client_store)) as zk:
+        zk.create("/n")
+        for size in (1, 1000, 100_000):
+            zk.get("/n", watch=lambda _: None)
+            assert zk.set_async("/n", bytes(size)).get(20).dataLength == size, "the event comes with the answer"
+
+            for _ in range(10):
+                answers = [zk.get_async("/n") for _ in range(20)]
+                assert all(len(answer.get(20)[0]) == size for answer in answers)
+
+
 @pytest.mark.parametrize("kind", [kind if kind == "p12" else slow(kind) for kind in KINDS])
 def test_kazoo_is_who_its_certificate_says(secured, authority, client_store, kind):
     address = secured(kind)

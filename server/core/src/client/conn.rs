@@ -306,6 +306,11 @@ impl ClientConn {
         self.output.unsent()
     }
 
+    /// How many bytes of [`Self::output`] come before its last packet.
+    pub const fn output_before_last_packet(&self) -> usize {
+        self.output.unsent_before_last_packet()
+    }
+
     /// The first `sent` bytes of [`Self::output`] are sent. Call [`Self::drive`] next: requests may have
     /// waited for it.
     ///

@@ -18,6 +18,8 @@ const KEPT: usize = 64 << 10;
 pub(super) struct OutputBuffer {
     bytes: Vec<u8>,
     sent: usize,
+    /// Where in `bytes` the last packet begins, or 0 if its beginning is gone.
+    last_packet: usize,
     most: usize,
     charge: BacklogCharge,
     total: u64,
@@ -25,7 +27,14 @@ pub(super) struct OutputBuffer {
 
 impl OutputBuffer {
     pub(super) fn new(most: usize, backlog: &Arc<Backlog>) -> Self {
-        Self { bytes: Vec::new(), sent: 0, most, charge: BacklogCharge::on(backlog), total: 0 }
+        Self {
+            bytes: Vec::new(),
+            sent: 0,
+            last_packet: 0,
+            most,
+            charge: BacklogCharge::on(backlog),
+            total: 0,
+        }
     }
 
     /// The bytes of all packets so far.
@@ -35,6 +44,10 @@ impl OutputBuffer {
 
     pub(super) fn unsent(&self) -> &[u8] {
         &self.bytes[self.sent..]
+    }
+
+    pub(super) const fn unsent_before_last_packet(&self) -> usize {
+        self.last_packet.saturating_sub(self.sent)
     }
 
     pub(super) const fn is_full(&self) -> bool {
@@ -60,6 +73,7 @@ impl OutputBuffer {
     /// length.
     pub(super) fn put_frame(&mut self, more: usize, encode: impl FnOnce(&mut Writer<'_>)) -> usize {
         let at = self.bytes.len();
+        self.last_packet = at;
         self.bytes.extend_from_slice(&[0; LENGTH]);
         encode(&mut Writer::new(&mut self.bytes));
 
@@ -84,13 +98,13 @@ impl OutputBuffer {
         assert!(self.sent <= self.bytes.len(), "more bytes sent than there were");
         if self.sent == self.bytes.len() {
             self.bytes.clear();
-            self.sent = 0;
+            (self.sent, self.last_packet) = (0, 0);
             self.bytes.shrink_to(if more { 2 * self.most } else { KEPT.min(2 * self.most) });
             self.end_round();
         } else if self.sent > SMALL.max(self.bytes.len() / 2) {
             // Half of it at the least, or a large answer would be moved again and again.
             self.bytes.drain(..self.sent);
-            self.sent = 0;
+            (self.sent, self.last_packet) = (0, self.unsent_before_last_packet());
         }
     }
 }
