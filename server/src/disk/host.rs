@@ -4,7 +4,7 @@ use std::thread;
 use std::time::Instant;
 
 use tracing::{info, warn};
-use zk_core::config::{ClientPorts, Membership, static_file};
+use zk_core::config::{ClientPorts, Membership, ServerLine, static_file};
 use zk_core::space::DiskSpace;
 use zk_executor::{Host, LoadedHistory};
 use zk_jute::tree_snapshot::UnappliedTail;
@@ -25,14 +25,12 @@ impl Host for Storage {
     }
 
     fn point_to(&self, members: &Membership, text: &str, pointer: &str) -> String {
-        let Some(line) = self.config.my_id.and_then(|id| members.line(id)) else {
-            return static_file::with_pointer(text, pointer, ClientPorts::default());
-        };
-        let decided = ClientPorts::decided_by(line, self.config.ports_from_line());
-        let mut edited = static_file::with_pointer(text, pointer, decided);
+        let line = self.config.my_id.and_then(|id| members.line(id));
+        let decided = line.map(|line| ClientPorts::decided_by(line, self.config.ports_from_line()));
+        let mut edited = static_file::with_pointer(text, pointer, decided.unwrap_or_default());
 
-        // A line without client ports leaves those of the earlier line open, so the next start must open them too.
-        if !line.has_client_port()
+        // While no line names a client port, those of the earlier line stay open. So the next start must open them too.
+        if !line.is_some_and(ServerLine::has_client_port)
             && let Some(earlier) = &self.config.line_with_ports
         {
             edited += &static_file::lacking_port_keys(text, earlier);

@@ -136,11 +136,17 @@ def test_the_ports_that_a_line_without_any_leaves_open_outlast_a_restart(make_li
     member = lines.members[1].wait_ready()
     lines.members[2].wait_ready()
 
+    def has_key():
+        return f"clientPort={lines.plain[1]}" in member.config.read_text()
+
     with client(lines.members[3].address) as zk:
         if is_removed_first:
             zk.reconfig(joining=None, leaving="1", new_members=None)
+            wait_until(has_key, 30, "a removed member that stops now keeps its port")
         zk.reconfig(joining=None, leaving=None, new_members=",".join([lines.peers[1], lines.line(2), lines.line(3)]))
-    wait_until(lambda: f"clientPort={lines.plain[1]}" in member.config.read_text(), 30, "zoo.cfg has the port")
+    with client(member.address) as zk:
+        wait_until(lambda: b"server.1=" in zk.get("/zookeeper/config")[0], 30, "it is a member")
+    wait_until(has_key, 30, "zoo.cfg has the port")
 
     member.stop()
     member.start()

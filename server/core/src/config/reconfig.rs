@@ -60,7 +60,7 @@ pub fn next(
         return refused(ErrorCode::BadVersion, why);
     }
     let next = changed(&present.committed, change, rules)
-        .and_then(|next| check(next, rules))
+        .and_then(|next| check(next, &present.committed, rules))
         .or_else(|why| refused(ErrorCode::BadArguments, why))?;
     if !QuorumVerifier::new(&next).is_quorum(synced.iter().copied()) {
         return refused(
@@ -113,7 +113,7 @@ fn parts(list: Option<&str>) -> impl Iterator<Item = &str> {
     list.unwrap_or_default().split(',').map(str::trim).filter(|part| !part.is_empty())
 }
 
-fn check(next: Membership, rules: &Rules) -> Result<Membership, String> {
+fn check(next: Membership, present: &Membership, rules: &Rules) -> Result<Membership, String> {
     if let Some((id, why)) = next.shared_address() {
         return Err(format!("server.{id}: {why}"));
     }
@@ -123,8 +123,10 @@ fn check(next: Membership, rules: &Rules) -> Result<Membership, String> {
         if line.quorum.len() > 1 && !rules.multi_address {
             return Err(format!("server.{id}: several addresses need multiAddress.enabled=true"));
         }
-        // The member would close its present client port, and could not open this one.
-        if let Some(port) = line.taken_client_port() {
+        // The member would close its present client port, and could not open this one. A line that is in force has proved itself.
+        if present.line(id) != Some(line)
+            && let Some(port) = line.taken_client_port()
+        {
             return Err(format!(
                 "server.{id}: the client port {port} is its quorum port or its election port too"
             ));
@@ -205,7 +207,8 @@ mod tests {
         let join = |line| judge(ReconfigRequest { joining: Some(line), ..ANY }, &[1, 2, 3]).map(drop);
         assert_eq!(join("4=d:1:2:observer;2"), Err(ErrorCode::BadArguments));
         assert_eq!(join("4=d:1:2:observer;9;1"), Err(ErrorCode::BadArguments));
-        assert_eq!(join("4=d:1:2:observer;e:2"), Ok(()));
+        assert_eq!(join("4=127.0.0.1:1:2:observer;localhost:2"), Err(ErrorCode::BadArguments));
+        assert_eq!(join("4=10.0.0.1:1:2:observer;10.0.0.2:2"), Ok(()));
     }
 
     #[test]

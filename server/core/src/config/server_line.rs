@@ -21,6 +21,13 @@ impl HostPort {
         matches!(self.host.parse::<std::net::IpAddr>(), Ok(address) if address.is_unspecified())
     }
 
+    /// True if the hosts are two different IP addresses. A name or a wildcard may mean any.
+    fn surely_differs_from(&self, other: &Self) -> bool {
+        let ip =
+            |address: &Self| address.host.parse::<std::net::IpAddr>().ok().filter(|ip| !ip.is_unspecified());
+        ip(self).zip(ip(other)).is_some_and(|(own, other)| own != other)
+    }
+
     /// True if every machine has this address for itself.
     fn is_local(&self) -> bool {
         let address = self.host.parse::<std::net::IpAddr>();
@@ -116,12 +123,12 @@ impl ServerLine {
         self.client.is_some() || self.secure_client.is_some()
     }
 
-    /// A client port that could not open, because the member has it for the quorum or for elections.
+    /// A client port that may not open, because the member has its number for the quorum or for elections.
     pub fn taken_client_port(&self) -> Option<u16> {
         let is_taken = |client: &&HostPort| {
             let mut on_that_port =
                 self.quorum.iter().chain(&self.election).filter(|own| own.port == client.port);
-            on_that_port.any(|own| own.host == client.host || own.is_wildcard() || client.is_wildcard())
+            on_that_port.any(|own| !own.surely_differs_from(client))
         };
         self.client_addresses().find(is_taken).map(|client| client.port)
     }
