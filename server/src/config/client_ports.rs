@@ -23,6 +23,39 @@ pub(super) struct OwnLine<'a> {
 
 /// The address for clients without TLS.
 pub(super) fn read_plain_address(settings: &mut Settings, own: Option<OwnLine<'_>>) -> Option<HostPort> {
+    let address = wanted_plain_address(settings, own)?;
+    unless_for_members(settings, "clientPort", address, own)
+}
+
+/// The address for clients with TLS.
+pub(super) fn read_secure_address(settings: &mut Settings, own: Option<OwnLine<'_>>) -> Option<HostPort> {
+    let address = wanted_secure_address(settings, own)?;
+    unless_for_members(settings, "secureClientPort", address, own)
+}
+
+/// `address`, unless a `reconfig` has made it the quorum port or the election port. Those go first, because the member learns of a
+/// corrected line only through them.
+fn unless_for_members(
+    settings: &mut Settings,
+    key: &str,
+    address: HostPort,
+    own: Option<OwnLine<'_>>,
+) -> Option<HostPort> {
+    let is_taken = own.is_some_and(|own| own.line.needs_for_members(&address));
+    if !is_taken || !settings.flag("reconfigEnabled") {
+        return Some(address);
+    }
+
+    let text = format!(
+        "the port {} stays closed for clients, because this server's line has it for other members: correct the line with reconfig, \
+         and then restart this server",
+        address.port
+    );
+    settings.warn(settings.place(key), text);
+    None
+}
+
+fn wanted_plain_address(settings: &mut Settings, own: Option<OwnLine<'_>>) -> Option<HostPort> {
     let by_keys = read_keys(settings, "clientPort", "clientPortAddress");
     let Some(OwnLine { line: ServerLine { client: Some(by_line), .. }, is_reconfigured }) = own else {
         let address = unless_taken(settings, "clientPort", by_keys, own)?;
@@ -40,8 +73,7 @@ pub(super) fn read_plain_address(settings: &mut Settings, own: Option<OwnLine<'_
     Some(by_line.clone())
 }
 
-/// The address for clients with TLS.
-pub(super) fn read_secure_address(settings: &mut Settings, own: Option<OwnLine<'_>>) -> Option<HostPort> {
+fn wanted_secure_address(settings: &mut Settings, own: Option<OwnLine<'_>>) -> Option<HostPort> {
     const KEY_STORE: &str = "ssl.keyStore.location";
     let by_keys = read_keys(settings, "secureClientPort", "secureClientPortAddress");
     let Some(OwnLine { line: ServerLine { secure_client: Some(by_line), .. }, is_reconfigured }) = own else {

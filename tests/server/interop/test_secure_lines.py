@@ -153,6 +153,30 @@ def test_the_ports_that_a_line_without_any_leaves_open_outlast_a_restart(make_li
     lines.write_with_tls(1)
 
 
+@pytest.mark.skipif(OURS == JAVA, reason="a Java server takes no line without a client port")
+def test_a_member_whose_election_port_has_become_its_client_port_learns_the_corrected_line(make_ensemble):
+    """Fault: the member could not start, and so never heard of the correction."""
+    ensemble = make_ensemble([OURS] * 3, SETTINGS).start()
+    leader = ensemble.leader()
+    member = next(member for member in ensemble.members if member is not leader)
+
+    def change_line(zk, line):
+        before = member.config.read_text()
+        zk.reconfig(joining=line, leaving=None, new_members=None)
+        wait_until(lambda: member.config.read_text() != before, 30, "the member has the new line")
+
+    with client(leader.address) as zk:
+        right = next(line for line in zk.get("/zookeeper/config")[0].decode().splitlines() if line.startswith(f"server.{member.sid}="))
+        change_line(zk, ":".join([*right.split(":")[:2], str(member.port)]))
+        member.stop()
+        member.launch()
+        wait_until(lambda: "correct the line with reconfig" in member.log_tail(), 30, "it names the remedy")
+        change_line(zk, right)
+
+    member.stop()
+    assert member.start().mode() == "follower"
+
+
 @pytest.mark.full
 @pytest.mark.skipif(OURS == JAVA, reason="a Java server opens the plain port again")
 def test_a_plain_port_that_a_reconfig_has_closed_stays_closed_although_zoo_cfg_named_it(make_lines):

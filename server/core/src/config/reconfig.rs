@@ -6,7 +6,7 @@ use std::fmt;
 use zk_jute::{ErrorCode, ServerId};
 
 use super::membership::{Member, Membership, parse_id};
-use super::server_line::ServerLine;
+use super::server_line::{HostPort, ServerLine};
 use super::{Configurations, QuorumVerifier, Rules};
 
 /// The request: changes to the present members, or a whole new list of them.
@@ -125,7 +125,8 @@ fn check(next: Membership, present: &Membership, rules: &Rules) -> Result<Member
         }
         // The member would close its present client port, and could not open this one. A line that is in force has proved itself.
         if present.line(id) != Some(line)
-            && let Some(port) = line.taken_client_port()
+            && let Some(HostPort { port, .. }) =
+                line.client_addresses().find(|client| line.needs_for_members(client))
         {
             return Err(format!(
                 "server.{id}: the client port {port} is its quorum port or its election port too"
@@ -208,6 +209,7 @@ mod tests {
         assert_eq!(join("4=d:1:2:observer;2"), Err(ErrorCode::BadArguments));
         assert_eq!(join("4=d:1:2:observer;9;1"), Err(ErrorCode::BadArguments));
         assert_eq!(join("4=127.0.0.1:1:2:observer;localhost:2"), Err(ErrorCode::BadArguments));
+        assert_eq!(join("4=127.0.0.1:1:2:observer;[::ffff:127.0.0.1]:2"), Err(ErrorCode::BadArguments));
         assert_eq!(join("4=10.0.0.1:1:2:observer;10.0.0.2:2"), Ok(()));
     }
 

@@ -23,9 +23,9 @@ impl HostPort {
 
     /// True if the hosts are two different IP addresses. A name or a wildcard may mean any.
     fn surely_differs_from(&self, other: &Self) -> bool {
-        let ip =
-            |address: &Self| address.host.parse::<std::net::IpAddr>().ok().filter(|ip| !ip.is_unspecified());
-        ip(self).zip(ip(other)).is_some_and(|(own, other)| own != other)
+        let ip = |address: &Self| Some(address.host.parse::<std::net::IpAddr>().ok()?.to_canonical());
+        let (Some(own), Some(other)) = (ip(self), ip(other)) else { return false };
+        own != other && !own.is_unspecified() && !other.is_unspecified()
     }
 
     /// True if every machine has this address for itself.
@@ -123,14 +123,10 @@ impl ServerLine {
         self.client.is_some() || self.secure_client.is_some()
     }
 
-    /// A client port that may not open, because the member has its number for the quorum or for elections.
-    pub fn taken_client_port(&self) -> Option<u16> {
-        let is_taken = |client: &&HostPort| {
-            let mut on_that_port =
-                self.quorum.iter().chain(&self.election).filter(|own| own.port == client.port);
-            on_that_port.any(|own| !own.surely_differs_from(client))
-        };
-        self.client_addresses().find(is_taken).map(|client| client.port)
+    /// True if `address` may be that of this member's quorum port or election port, so that clients could not have it too.
+    pub fn needs_for_members(&self, address: &HostPort) -> bool {
+        let mut own = self.quorum.iter().chain(&self.election);
+        own.any(|own| own.port == address.port && !own.surely_differs_from(address))
     }
 
     /// Adds one `host:quorum:election[:role]`; the role, if given, is true for a participant.
