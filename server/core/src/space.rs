@@ -124,6 +124,16 @@ impl DiskSpace {
         )
     }
 
+    /// The bytes of logs that must go, so that the next snapshot leaves the critical space. 0 if it does, if the logs are on another
+    /// volume, or if no file goes for lack of space.
+    pub fn logs_in_way_of_snapshot(&self) -> u64 {
+        if self.logs.total != self.snapshots.total || self.low_of(self.snapshots) == 0 {
+            return 0;
+        }
+        let needed = self.newest_snapshot_bytes.saturating_add(self.critical_of(self.snapshots));
+        needed.saturating_sub(self.snapshots.free)
+    }
+
     /// True if a history that has its first snapshot, of `snapshot` bytes, has space for those that follow before a purge.
     pub fn has_headroom_for_history(&self, snapshot: u64) -> bool {
         let newest_snapshot_bytes = self.retain.saturating_mul(snapshot);
@@ -268,6 +278,16 @@ mod tests {
         assert!(!space(5 << 30, 1 << 40).wants_purge(), "a large volume keeps its files");
         let off = DiskSpace { low: Some(0), critical: Some(0), ..space(1, 100) };
         assert!(!off.wants_purge() && off.budget(0).log == u64::MAX);
+    }
+
+    #[test]
+    fn logs_are_in_the_way_only_of_a_snapshot_that_does_not_fit_on_their_volume() {
+        let with_snapshot = |free| DiskSpace { newest_snapshot_bytes: 100, ..space(free, 1000) };
+        assert_eq!([125, 120].map(|free| with_snapshot(free).logs_in_way_of_snapshot()), [0, 5]);
+
+        let split = DiskSpace { logs: Volume { total: 500, free: 1 }, ..with_snapshot(120) };
+        let off = DiskSpace { low: Some(0), critical: Some(0), ..with_snapshot(1) };
+        assert_eq!([split, off].map(|space| space.logs_in_way_of_snapshot()), [0, 0]);
     }
 
     #[test]

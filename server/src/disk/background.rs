@@ -118,7 +118,8 @@ impl Storage {
         }
         // With little space, writes may wait for the purge.
         let has_time = self.status.headroom() == DiskHeadroom::Enough;
-        let begun = self.store.begin_purge(self.live.get().snap_retain_count);
+        let logs_in_way = self.monitor.measure().logs_in_way_of_snapshot();
+        let begun = self.store.begin_purge_for_snapshot(self.live.get().snap_retain_count, logs_in_way);
         let check = match begun.map(|check| if has_time { check } else { check.in_haste() }) {
             Ok(check) if check.is_quick() => return self.purge(check.verify()),
             Ok(check) => check,

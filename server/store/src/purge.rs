@@ -184,6 +184,39 @@ impl<D: Disk> Store<D> {
         })
     }
 
+    /// As [`Self::begin_purge`], on a volume where the next snapshot fits only if `log_bytes` of logs go.
+    ///
+    /// Old logs go only after a new snapshot, so that would be a deadlock. If it frees enough, this purge therefore gives up the oldest
+    /// snapshot before its successor is written. Two verified ones stay, so that one may still turn out damaged.
+    ///
+    /// # Errors
+    /// As [`Self::begin_purge`].
+    pub fn begin_purge_for_snapshot(
+        &self,
+        retain: usize,
+        log_bytes: u64,
+    ) -> Result<PurgeCheck<D>, StoreError> {
+        let check = self.begin_purge(retain)?;
+        let count = check.candidates.len();
+        // With more snapshots, the usual purge has something to remove.
+        if log_bytes == 0 || !(MIN_RETAIN..=check.retain).contains(&count) {
+            return Ok(check);
+        }
+
+        let (oldest_kept, _) = &check.candidates[count - 2];
+        let logs = files::list_logs(&self.disk, &self.layout)?;
+        let older_logs = &logs[..logs.len() - chain::needed_after(&logs, oldest_kept.zxid).len()];
+        let freed = older_logs.iter().map(|log| length(&self.disk, &log.path)).sum::<Result<u64, _>>()?;
+
+        // The next purge needs one more snapshot then. It gets the room of the oldest, which may be smaller.
+        let size_of = |index: usize| length(&self.disk, &check.candidates[index].0.path);
+        let growth = size_of(0)?.saturating_sub(size_of(count - 1)?);
+        if freed < log_bytes.saturating_add(growth) {
+            return Ok(check);
+        }
+        Ok(PurgeCheck { retain: count - 1, reads: count - 1, ..check })
+    }
+
     /// Removes what `plan` does not need, and returns the removed files: none if history was cut or replaced meanwhile, or
     /// if one of the verified snapshots is not there any more as it was.
     ///

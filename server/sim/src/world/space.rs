@@ -22,7 +22,9 @@ impl World {
         let Some(process) = &mut self.node_mut(id).proc else { return };
         let store = &mut process.storage.store;
         if before.wants_purge()
-            && let Ok(plan) = store.begin_purge(MIN_RETAIN).and_then(|check| check.verify())
+            && let Ok(plan) = store
+                .begin_purge_for_snapshot(MIN_RETAIN, before.logs_in_way_of_snapshot())
+                .and_then(|check| check.verify())
         {
             let purged = store.finish_purge_until(plan, &|| measure(&disk, total).relieves(&before));
             if self.power_cut_if_dark(id) {

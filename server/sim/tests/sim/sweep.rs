@@ -128,10 +128,11 @@ fn keeping_the_trace_does_not_change_the_run() {
 ///
 /// Faults: with seed 0, a leader's snapshot took the last free bytes before the old files went. With seed 35, each purge of the leader
 /// ended a DIFF from its logs, and the learner logged one after the other without a snapshot. With seed 84, all held appends went into
-/// the queue of a disk that was still busy with the earlier ones.
+/// the queue of a disk that was still busy with the earlier ones. With seed 127, old logs left no room for the snapshot that would
+/// have freed them.
 #[test]
 fn members_stay_within_small_volumes() {
-    for seed in (0..seeds() / 100 + 1).chain([35, 84]) {
+    for seed in (0..seeds() / 100 + 1).chain([35, 84, 127]) {
         let options = Options {
             volume: Some(64 << 10),
             prealloc: 0,

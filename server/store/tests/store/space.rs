@@ -105,6 +105,32 @@ fn a_purge_for_an_installation_keeps_the_newest_intact_snapshot_with_its_logs() 
     assert_eq!(found.last_logged, zxid(1, 6));
 }
 
+/// Fault: the old logs could go only after a snapshot, for which they left no room.
+#[test]
+fn a_purge_gives_up_the_third_snapshot_only_if_its_logs_make_room_for_the_next() {
+    let disk = MemDisk::new();
+    let (mut store, _) = recovered(&disk);
+    for round in 0..3 {
+        log(&mut store, 1, 2 * round + 1..=2 * round + 2);
+        store.roll().expect("roll");
+        snapshot(&mut store, zxid(1, 2 * round + 1));
+    }
+    let mut purge = |log_bytes| {
+        let plan = store.begin_purge_for_snapshot(3, log_bytes).expect("purge").verify().expect("verified");
+        let removed = store.finish_purge(plan).expect("purged");
+        removed.iter().filter_map(|path| Some(path.file_name()?.to_str()?.to_owned())).collect::<Vec<_>>()
+    };
+
+    assert!(purge(0).is_empty(), "the snapshot fits");
+    assert!(purge(1 << 40).is_empty(), "it would not fit afterwards");
+    assert_eq!(purge(1), ["snapshot.100000001", "log.100000001"]);
+    assert!(purge(1).is_empty(), "two snapshots stay");
+
+    write(&disk, "snapshot.100000005", b"damaged");
+    let found = Store::open(disk, config()).recover(TreeSnapshot::default).expect("the history is whole");
+    assert_eq!(found.last_logged, zxid(1, 6));
+}
+
 #[test]
 fn a_purge_that_stops_early_leaves_each_snapshot_with_its_logs() {
     for files in 0..10 {
