@@ -1,0 +1,48 @@
+"""A server on a real file system that fills up."""
+
+import os
+import shutil
+import subprocess
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+from zkharness.clients import client
+from zkharness.servers import OURS, Member, wait_until
+
+MIB = 1 << 20
+
+
+@pytest.fixture
+def volume(tmp_path: Path) -> Iterator[Path]:
+    """400 MiB, of which 10 MiB are the critical space."""
+    if os.geteuid() != 0:
+        pytest.skip("mounting a volume needs root")
+    subprocess.run(["mount", "-t", "tmpfs", "-o", "size=400m", "volume", tmp_path], check=True)
+    yield tmp_path
+    subprocess.run(["umount", "--lazy", tmp_path], check=True)
+
+
+def test_old_logs_that_leave_no_room_for_a_snapshot_go_with_the_oldest_one(volume: Path) -> None:
+    """Fault: they could go only after that snapshot, so the server refused writes for good."""
+    member = Member(volume, OURS).start()
+    with client(member.address) as zk:
+        for number in range(20):
+            zk.create(f"/n{number}", os.urandom(MIB // 2))
+        while member.log.read_text().count("snapshot written") < 2:
+            zk.set("/n0", os.urandom(MIB // 2))
+
+        # The tree has 10 MiB, so one more snapshot would reach into the critical space.
+        (volume / "ballast").write_bytes(bytes(shutil.disk_usage(volume).free - 15 * MIB))
+        wait_until(lambda: shutil.disk_usage(volume).free > 40 * MIB, 150, "an old log goes", pause_s=1)
+        assert len(list(member.log_folder.glob("snapshot.*"))) >= 2
+
+        wait_until(lambda: "enough space again" in member.log.read_text(), 30, "it takes writes again")
+        for _ in range(200):
+            value = os.urandom(MIB // 2)
+            zk.set("/n0", value)
+
+    member.kill()
+    with client(member.start().address) as zk:
+        assert zk.get("/n0")[0] == value
+    member.kill()
