@@ -86,8 +86,8 @@ fn a_log_on_a_small_volume_is_extended_in_small_steps() {
     assert!(store.take_log_extended());
 }
 
-#[test]
-fn a_purge_for_an_installation_keeps_the_newest_intact_snapshot_with_its_logs() {
+/// Three logs of two transactions, each with a snapshot of its first one.
+fn with_three_snapshots() -> (MemDisk, Store<MemDisk>) {
     let disk = MemDisk::new();
     let (mut store, _) = recovered(&disk);
     for round in 0..3 {
@@ -95,6 +95,12 @@ fn a_purge_for_an_installation_keeps_the_newest_intact_snapshot_with_its_logs() 
         store.roll().expect("roll");
         snapshot(&mut store, zxid(1, 2 * round + 1));
     }
+    (disk, store)
+}
+
+#[test]
+fn a_purge_for_an_installation_keeps_the_newest_intact_snapshot_with_its_logs() {
+    let (disk, mut store) = with_three_snapshots();
     assert!(store.purge_for_install(&|| true).expect("purged").is_empty());
 
     write(&disk, "snapshot.100000005", b"damaged");
@@ -108,13 +114,7 @@ fn a_purge_for_an_installation_keeps_the_newest_intact_snapshot_with_its_logs() 
 /// Fault: the old logs could go only after a snapshot, for which they left no room.
 #[test]
 fn a_purge_gives_up_the_third_snapshot_only_if_its_logs_make_room_for_the_next() {
-    let disk = MemDisk::new();
-    let (mut store, _) = recovered(&disk);
-    for round in 0..3 {
-        log(&mut store, 1, 2 * round + 1..=2 * round + 2);
-        store.roll().expect("roll");
-        snapshot(&mut store, zxid(1, 2 * round + 1));
-    }
+    let (disk, mut store) = with_three_snapshots();
     let mut purge = |log_bytes| {
         let plan = store.begin_purge_for_snapshot(3, log_bytes).expect("purge").verify().expect("verified");
         let removed = store.finish_purge(plan).expect("purged");
