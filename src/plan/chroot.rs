@@ -19,10 +19,10 @@ use zk_member_api::{ApplicationLimits, ChrootState, Claimant, Holder, Share};
 use super::layout::{Layout, POD_CLIENT_PORT, POD_SECURE_PORT};
 use crate::connection::{ClientHosts, published_ca};
 use crate::membership::Membership;
-use crate::template::secrets::{AUTHORITY, client_tls};
+use crate::template::secrets::{AUTHORITY, client_tls, requires_tls};
 
 /// The key of the connection string. The keys are those of Stackable's operator, and valid in `envFrom`.
-pub const CONNECTION_KEY: &str = "ZOOKEEPER";
+const CONNECTION_KEY: &str = "ZOOKEEPER";
 /// The same with each member in place of the Service.
 const MEMBERS_KEY: &str = "ZOOKEEPER_MEMBERS";
 const CHROOT_KEY: &str = "ZOOKEEPER_CHROOT";
@@ -278,6 +278,13 @@ pub fn connection(node: &ZkNode, ensemble: &ZkEnsemble) -> BTreeMap<String, Stri
         data.insert(AUTHORITY.to_owned(), authority);
     }
     data
+}
+
+/// The string of the [`connection`] that the status shows. As the ensemble's own, it has the TLS port if clients must use TLS.
+#[must_use]
+pub fn connection_for_status(node: &ZkNode, ensemble: &ZkEnsemble) -> String {
+    let suffix = if requires_tls(ensemble) { "_TLS" } else { "" };
+    connection(node, ensemble).remove(&format!("{CONNECTION_KEY}{suffix}")).unwrap_or_default()
 }
 
 /// Whether `data` is a [`connection`] of an earlier resource like `node`: it names the same path and ensemble, and has no foreign key.
@@ -586,6 +593,20 @@ mod tests {
         let data = connection(&node(), &serde_json::from_value(ensemble).expect("a resource"));
 
         assert_eq!(data["ZOOKEEPER_MEMBERS_HOSTS"], hosts);
+    }
+
+    /// Fault: the status named the plain port of an ensemble that refuses clients without TLS.
+    #[test]
+    fn the_status_has_the_tls_port_if_clients_must_use_tls() {
+        for (plaintext, port) in [(true, 2181), (false, 2281)] {
+            let spec = json!({ "tls": { "client": { "plaintext": plaintext } } });
+            let ensemble = json!({ "metadata": { "name": "zoo", "namespace": "n" }, "spec": spec });
+            let ensemble = serde_json::from_value(ensemble).expect("a resource");
+
+            let shown = connection_for_status(&node(), &ensemble);
+
+            assert_eq!(shown, format!("zoo.n.svc.cluster.local:{port}/app"));
+        }
     }
 
     #[test]

@@ -194,7 +194,7 @@ impl Cluster {
             let map = json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data });
             maps.patch(&name, &PatchParams::apply(MANAGER).force(), &Patch::Apply(map)).await?;
         }
-        let connection = data.get(chroot::CONNECTION_KEY).cloned().unwrap_or_default();
+        let connection = chroot::connection_for_status(node, &ensemble);
         let login_refusal = chroot::login_refusal(node, &ensemble);
         Ok(Applied { connection, secret_version, state, login_refusal })
     }

@@ -62,7 +62,7 @@ use crate::reconcilers::priority::Decision;
 use crate::reconcilers::{bootstrap, storage};
 use crate::template::access::Access;
 use crate::template::objects::{Component, selector_text};
-use crate::template::secrets::client_tls;
+use crate::template::secrets::requires_tls;
 
 /// The planner's part of the status after `decision`. `next` is the memory after it.
 pub(crate) fn draft(
@@ -124,9 +124,8 @@ fn connection_string(context: &ReconcileContext<'_>) -> String {
         members.observers.clear();
     }
 
-    let secure = client_tls(ensemble).is_some_and(|tls| !tls.plaintext);
     let hosts = connection::ClientHosts::choose(ensemble, observed, members.ids().collect());
-    hosts.connection_string(ensemble, &observed.layout, secure)
+    hosts.connection_string(ensemble, &observed.layout, requires_tls(ensemble))
 }
 
 /// The sub-reconciler that acts. If none does, the first one that waits, or else the rollout if it is unfinished. None while a

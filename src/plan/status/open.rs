@@ -6,7 +6,7 @@ use crate::layout::Layout;
 use crate::reconcilers::context::ReconcileContext;
 use crate::template::access::{Access, AccessLimit, strict};
 use crate::template::objects::is_called_by_old_servers;
-use crate::template::secrets::client_tls;
+use crate::template::secrets::{client_tls, requires_tls};
 use crate::template::transition::{TransitionLevel, TransitionStage};
 
 const CLOSING_PATCH: &str = r#"{"spec":{"networkPolicy":{"mode":"Strict"}}}"#;
@@ -16,11 +16,10 @@ pub(super) fn list(context: &ReconcileContext<'_>, access: &Access) -> Vec<Strin
     let ReconcileContext { ensemble, observed, .. } = *context;
     let mut open = if has_network(context) { open_ports(context, access) } else { Vec::new() };
 
-    let requires_tls = client_tls(ensemble).is_some_and(|tls| !tls.plaintext);
     if !requires_authentication(ensemble) {
         open.push("clients without authentication".to_owned());
     }
-    if !requires_tls {
+    if !requires_tls(ensemble) {
         open.push("clients without TLS".to_owned());
     }
 
@@ -90,8 +89,8 @@ fn requires_authentication(ensemble: &ZkEnsemble) -> bool {
     let spec = &ensemble.spec;
     let by_field = spec.auth.as_ref().is_some_and(|auth| auth.required);
     let by_setting = spec.config.get("enforce.auth.enabled").is_some_and(|value| value == "true");
-    let by_certificate =
-        client_tls(ensemble).is_some_and(|tls| !tls.plaintext && tls.client_auth() == ClientAuth::Need);
+    let needs_certificate = client_tls(ensemble).is_some_and(|tls| tls.client_auth() == ClientAuth::Need);
+    let by_certificate = requires_tls(ensemble) && needs_certificate;
     by_field || by_setting || by_certificate
 }
 

@@ -34,6 +34,11 @@ pub(crate) fn client_tls(ensemble: &ZkEnsemble) -> Option<&ClientTlsSpec> {
     ensemble.spec.tls.as_ref()?.client.as_ref()
 }
 
+/// Whether the members refuse clients without TLS.
+pub(crate) fn requires_tls(ensemble: &ZkEnsemble) -> bool {
+    client_tls(ensemble).is_some_and(|tls| !tls.plaintext)
+}
+
 /// The TLS settings for members, if the resource has some.
 pub(crate) fn quorum_tls(ensemble: &ZkEnsemble) -> Option<&QuorumTlsSpec> {
     ensemble.spec.tls.as_ref()?.quorum.as_ref()
