@@ -57,7 +57,7 @@ impl Volume {
 /// One measurement, with the settings that judge it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct DiskSpace {
-    /// The volumes of `dataLogDir` and `dataDir`. Volumes of equal size count as one, which is the careful reading.
+    /// The volumes of `dataLogDir` and `dataDir`.
     pub logs: Volume,
     pub snapshots: Volume,
     /// Bytes of the member's files.
@@ -114,9 +114,9 @@ impl DiskSpace {
         self.purge_thresholds().iter().any(|(volume, threshold)| volume.free < *threshold)
     }
 
-    /// True if an installation that writes so many bytes leaves the critical space, or if no file goes for lack of space.
+    /// True if an installation that writes so many bytes leaves the critical space free, or if no file goes for lack of space.
     pub fn has_headroom_to_install(&self, snapshot: u64, log: u64) -> bool {
-        let beside = if self.logs.total == self.snapshots.total { log } else { 0 };
+        let beside = if self.is_one_volume() { log } else { 0 };
         [(self.logs, log), (self.snapshots, snapshot.saturating_add(beside))].into_iter().all(
             |(volume, bytes)| {
                 self.low_of(volume) == 0 || volume.free >= bytes.saturating_add(self.critical_of(volume))
@@ -124,10 +124,10 @@ impl DiskSpace {
         )
     }
 
-    /// The bytes of logs that must go, so that the next snapshot leaves the critical space. 0 if it does, if the logs are on another
-    /// volume, or if no file goes for lack of space.
+    /// The bytes of logs that must go, so that the next snapshot leaves the critical space free. 0 if it does, if the logs are on
+    /// another volume, or if no file goes for lack of space.
     pub fn logs_in_way_of_snapshot(&self) -> u64 {
-        if self.logs.total != self.snapshots.total || self.low_of(self.snapshots) == 0 {
+        if !self.is_one_volume() || self.low_of(self.snapshots) == 0 {
             return 0;
         }
         let needed = self.newest_snapshot_bytes.saturating_add(self.critical_of(self.snapshots));
@@ -174,11 +174,13 @@ impl DiskSpace {
         if self.low_of(self.logs) == 0 {
             return DiskBudget { fits, renewals: repairs, ..DiskBudget::UNKNOWN };
         }
-        let shared = self.logs.total == self.snapshots.total;
         let shortest =
             (snapshot / SNAPSHOT_PER_LOG).max((self.logs.total / SHORTEST_SHARE).min(SHORTEST_MOST));
-        let (shortest, beside) =
-            if shared { (shortest, missing) } else { (shortest.min(self.logs.total / kept / 4), 0) };
+        let (shortest, beside) = if self.is_one_volume() {
+            (shortest, missing)
+        } else {
+            (shortest.min(self.logs.total / kept / 4), 0)
+        };
         let headroom = self.logs.free.saturating_sub(self.critical_of(self.logs)).saturating_sub(beside);
         // A log can reach twice its budget while a snapshot is written.
         let log = (headroom / kept / 2).max(shortest);
@@ -198,6 +200,11 @@ impl DiskSpace {
             let low = self.low_of(volume);
             (volume, if low == 0 { 0 } else { low.saturating_add(lead) })
         })
+    }
+
+    /// Volumes of equal size count as one, which is the careful reading.
+    fn is_one_volume(&self) -> bool {
+        self.logs.total == self.snapshots.total
     }
 
     fn low_of(&self, volume: Volume) -> u64 {

@@ -3,8 +3,9 @@
 //! Each has two sources. One is the member's server line, such as `server.1=zk-1:2888:3888;2181;2281`. The other is a pair of keys:
 //! `clientPort` and `clientPortAddress`, or `secureClientPort` and `secureClientPortAddress`.
 //!
-//! The line wins, because all members share it and clients read it in `/zookeeper/config`. A conflict in what the user wrote stops
-//! the start. A conflict that a `reconfig` has caused is only a warning, because the member must come back from its next restart.
+//! The line wins, because all members share it and clients read it in `/zookeeper/config`. A conflict stops the start, unless
+//! a `reconfig` can have caused it. Then it is only a warning, because the member must come back from its next restart. A `reconfig`
+//! rewrites the file of the lines, so with `reconfigEnabled`, a port that is taken twice counts as its work, whoever wrote the line.
 
 use std::net::ToSocketAddrs as _;
 

@@ -19,7 +19,7 @@ use crate::names::{Layout, Named};
 use crate::snapshot::reader::{NullSink, load_within};
 use crate::store::Store;
 
-/// The least number of snapshots to keep (upstream's).
+/// The least number of snapshots to keep (upstream's). Only [`Store::begin_purge_for_snapshot`] and [`Store::purge_for_install`] keep fewer.
 pub const MIN_RETAIN: usize = 3;
 /// Reading so much takes about as long as an fsync.
 const QUICK_BYTES: u64 = 1 << 20;
@@ -118,9 +118,8 @@ impl PurgePlan {
         let goes =
             |s: &&Named| s.zxid < newest.zxid && !self.kept.iter().any(|(kept, _)| kept.path == s.path);
         let logs = files::list_logs(disk, layout)?;
-        let needed = chain::needed_after(&logs, oldest.zxid).len();
         let old_snapshots = snapshots.iter().rev().filter(goes).map(|snapshot| (snapshot.zxid.0, snapshot));
-        let old_logs = logs.iter().zip(logs.iter().skip(1)).take(logs.len() - needed);
+        let old_logs = chain::unneeded_after(&logs, oldest.zxid).iter().zip(logs.iter().skip(1));
         let all = old_snapshots.chain(old_logs.map(|(log, next)| (next.zxid.0.saturating_sub(1), log)));
         Ok(Some(all.map(|(until, named)| Unneeded { until, path: named.path.clone() }).collect()))
     }
@@ -205,7 +204,7 @@ impl<D: Disk> Store<D> {
 
         let (oldest_kept, _) = &check.candidates[count - 2];
         let logs = files::list_logs(&self.disk, &self.layout)?;
-        let older_logs = &logs[..logs.len() - chain::needed_after(&logs, oldest_kept.zxid).len()];
+        let older_logs = chain::unneeded_after(&logs, oldest_kept.zxid);
         let freed = older_logs.iter().map(|log| length(&self.disk, &log.path)).sum::<Result<u64, _>>()?;
 
         // The next purge needs one more snapshot then. It gets the room of the oldest, which may be smaller.

@@ -93,6 +93,11 @@ pub(crate) fn needed_after(logs: &[Named], after: Zxid) -> &[Named] {
     &logs[later.saturating_sub(1)..]
 }
 
+/// The logs before those of [`needed_after`].
+pub(crate) fn unneeded_after(logs: &[Named], after: Zxid) -> &[Named] {
+    &logs[..logs.len() - needed_after(logs, after).len()]
+}
+
 /// Calls `visit` for each transaction after `after` in `logs` (oldest first). With `after` `None` the first record is
 /// taken as it is, and the caller judges whether history may begin there. Records longer than `limit` bytes are damage.
 ///

@@ -15,7 +15,7 @@ use crate::config::StoreConfig;
 use crate::disk::{Disk, DiskFile};
 use crate::error::StoreError;
 use crate::files;
-use crate::log::chain::needed_after;
+use crate::log::chain::unneeded_after;
 use crate::names::{Layout, Named, QUARANTINE};
 use crate::snapshot::reader::{NullSink, load_within};
 use crate::store::Store;
@@ -64,13 +64,12 @@ impl<D: Disk> Store<D> {
 }
 
 /// The files that the last state does not need, oldest first: the snapshots that are older than `newest_first[intact]`, the
-/// newest intact one, and the logs that a load from it would not read. `needed_after` returns those that it would read, the last
-/// of `logs`.
+/// newest intact one, and the logs that a load from it would not read.
 /// If no snapshot is intact, all logs and the newest snapshot stay, and the result has only the other snapshots.
 fn superseded(logs: &[Named], newest_first: &[Named], intact: Option<usize>) -> Vec<PathBuf> {
-    let needed = intact.map_or(logs.len(), |at| needed_after(logs, newest_first[at].zxid).len());
+    let older_logs = intact.map(|at| unneeded_after(logs, newest_first[at].zxid)).unwrap_or_default();
     let snapshots = newest_first.iter().skip(intact.unwrap_or(0) + 1);
-    by_zxid(snapshots.chain(&logs[..logs.len() - needed]))
+    by_zxid(snapshots.chain(older_logs))
 }
 
 fn by_zxid<'a>(files: impl Iterator<Item = &'a Named>) -> Vec<PathBuf> {

@@ -82,7 +82,7 @@ impl ExpectedFiles {
         // These logs lead from the oldest of those snapshots to the logs that `scrub` reads.
         let logs = files::list_logs(disk, &self.layout).unwrap_or_default();
         let logs = chain::needed_after(&logs, snapshots.last().map_or(newest, |oldest| oldest.zxid));
-        let logs = &logs[..logs.len() - chain::needed_after(logs, newest).len()];
+        let logs = chain::unneeded_after(logs, newest);
 
         // A snapshot that ends early may be one that a Java server never finished.
         snapshots.retain(|named| check_seal(disk, &named.path).is_ok());

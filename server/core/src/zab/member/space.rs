@@ -126,7 +126,7 @@ impl Ctx<'_> {
         };
 
         // All overdue appends go together, so that they share an fsync.
-        let is_disk_idle = self.member.held_append_deadline().is_some();
+        let is_disk_idle = self.member.io.depth() == 0;
         while let Some(end) = self.member.end_of_hold() {
             let is_overdue = is_disk_idle && end <= self.now.mono;
             if waiting_helps(self.member) && !is_overdue && !self.member.log_may_grow(0) {
