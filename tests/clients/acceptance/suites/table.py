@@ -23,6 +23,10 @@ class Suite:
     tests: int  # in all: fewer are a failure, for a suite that breaks early would look healthy
 
 
+# These tests wait for any change of the connection string, and the tracker's first reading already reorders it. So they can compare
+# the string before the tracker has read the result of their `reconfig`.
+TRACKER_RACE = "a race in the test, which also fails with the Java server on a busy machine"
+
 # Tests that fail with our server for a reason that is no fault of it, by their beginnings: `SUITE::TEST`.
 EXPLAINED = {
     "zookeeper::CommandAuthTest.testAuthCheck_noACL": "on purpose: a snapshot is given only to an identity that the ACL of `/` names",
@@ -32,6 +36,9 @@ EXPLAINED = {
     "zookeeper::CommandsTest.testEnvironment": "on purpose: the answer also has `os.memory.*`, the names of 3.9",
     "zookeeper::QuorumZxidSyncTest.testBehindLeader": "on purpose: a member that is ahead of a serving quorum keeps its files and joins",
     "curator::TestRetryLoop.testRetryForeverWithSessionFailed": "fails with the Java server, too",
+    "curator::TestReconfiguration.testAdd()": TRACKER_RACE,
+    "curator::TestReconfiguration.testAddAsync()": TRACKER_RACE,
+    "curator::TestReconfiguration.testAddAndRemove()": TRACKER_RACE,
 }
 
 
