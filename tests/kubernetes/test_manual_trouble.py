@@ -1,6 +1,7 @@
 """The commands of the page on common problems, and the runbook's repairs. test_faults.py runs those that need a member with wrong data."""
 
 import json
+import re
 
 import pytest
 from zkharness.clients import client
@@ -50,8 +51,9 @@ def test_a_zknode_that_waits_for_a_paused_ensemble_can_go_and_keeps_its_znodes(o
 
     for name, fix in fixes.items():
         namespace.kubectl("delete", "zknode", name, "--wait=false")
-        wait_until(lambda name=name: "is paused" in json.dumps(namespace.get("zknode", name)), 60, "the deletion waits", pause_s=0.5)
-        assert "the data is not deleted yet" in namespace.type(block("troubleshooting/common-problems.md", "get zknodes"))
+        wait_until(lambda name=name: "not deleted" in json.dumps(namespace.get("zknode", name)), 60, "the deletion waits", pause_s=0.5)
+        listed = namespace.type(block("troubleshooting/common-problems.md", "get zknodes"))
+        assert re.search(f"{name} .*the data is not deleted yet.*is paused", listed)
         namespace.type(fix.replace("clickhouse", name))
         wait_until(lambda name=name: name not in namespace.list("zknodes"), 60, "the resource is gone", pause_s=0.5)
     with client(zoo.address()) as zk:
