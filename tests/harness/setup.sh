@@ -348,6 +348,15 @@ setup_kube_router() {
   setup_go && "$REPO_DIR/tests/harness/cluster/kube-router/build.sh" >/dev/null
 }
 
+# The tests build these programs. With an empty cache of Go and beside the clusters, that would outlast their time limits.
+setup_gitops() {
+  setup_go
+  local program
+  for program in flux health; do
+    go -C "$REPO_DIR/tests/kubernetes/$program" build -buildvcs=false -o /dev/null || die "tests/kubernetes/$program could not be built"
+  done
+}
+
 setup_consistency() {
   setup_go
   go -C "$REPO_DIR/tests/server/consistency/clients" mod download || die "the modules of tests/server/consistency could not be fetched"
@@ -388,6 +397,7 @@ setup_full() {
   setup_oldest
   setup_cert_manager
   setup_argo_cd
+  setup_gitops
   setup_velero
   setup_kube_router
   setup_released
@@ -410,7 +420,7 @@ profile) setup_profile ;;
 test) setup_test ;;
 full) setup_full ;;
 deny) setup_deny && setup_python ;;
-e2e) setup_build && setup_java && setup_s3 && setup_python && setup_chdb && setup_any_helm && setup_released && setup_cert_manager && setup_argo_cd && setup_velero && { [ -n "${E2E_KUBECONFIG:-}" ] || { setup_newest && setup_kube_router; }; } ;;
+e2e) setup_build && setup_java && setup_s3 && setup_python && setup_chdb && setup_any_helm && setup_released && setup_cert_manager && setup_argo_cd && setup_gitops && setup_velero && { [ -n "${E2E_KUBECONFIG:-}" ] || { setup_newest && setup_kube_router; }; } ;;
 acceptance) setup_build && setup_java && setup_python && setup_acceptance ;;
 applications) setup_java && setup_python && setup_applications ;;
 cluster) setup_cluster ;;
