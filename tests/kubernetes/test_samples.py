@@ -11,6 +11,8 @@ from zkharness.servers import wait_until
 
 # It has each kind of object, each in its oldest form: a StatefulSet that owns PVCs, chroots without records, and a Secret without its label.
 IN_SLICE = "fc38864"
+# The operator can compute the template of these builds, and keeps it while the ensemble is down. The cluster lacks their image.
+KEEP_THEIR_IMAGE = ("e21affd",)
 
 
 @pytest.fixture(params=[pytest.param(commit, marks=pytest.mark.slice if commit == IN_SLICE else ()) for commit in STORING_BUILDS])
@@ -52,6 +54,10 @@ def test_a_sample_opens_whole_after_its_statefulsets_are_deleted(commit, namespa
         old_pods = set(namespace.uids("pods").values())
         namespace.kubectl("delete", "statefulset", "--all")
         wait_until(lambda: old_pods.isdisjoint(pod["metadata"]["uid"] for pod in zoo.pods().values()), 120, "the old pods are gone", pause_s=0.5)
+        if commit in KEEP_THEIR_IMAGE:
+            command = f"kubectl zk -n {namespace.name} restart zoo"
+            wait_until(lambda: command in zoo.status()["rollout"].get("hold", ""), 60, "the status names the way out", pause_s=0.5)
+            namespace.type(command)
         namespace.wait_ready(3, "-l", "app.kubernetes.io/component=voter")
         zoo.wait_rolled_out()
 

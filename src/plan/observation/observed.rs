@@ -415,18 +415,27 @@ pub enum UpgradeDelay {
     },
 }
 
-impl std::fmt::Display for UpgradeDelay {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Self::Pinned => f.write_str(
-                "the template of the new operator comes with the next rollout, because spec.version or spec.image is set",
-            ),
-            Self::Paused => f.write_str("the template of the new operator waits while the ensemble is paused"),
-            Self::Unhealthy => f.write_str("the template of the new operator waits until the ensemble is ready and not degraded"),
-            Self::Starting => f.write_str("the template of the new operator waits: the operator has just started"),
-            Self::After { other: (namespace, name) } => {
-                write!(f, "the template of the new operator waits until {namespace}/{name} is ready with it: see `kubectl zk status -n {namespace} {name}`")
+impl UpgradeDelay {
+    /// What the status of `ensemble` says about this delay.
+    pub(crate) fn describe(&self, ensemble: &ZkEnsemble) -> String {
+        let delay = match self {
+            Self::Pinned => {
+                "comes with the next rollout, because spec.version or spec.image is set".to_owned()
             }
-        }
+            Self::Paused => "waits while the ensemble is paused".to_owned(),
+            // This wait may never end by itself, for example if the nodes can no longer pull the old image.
+            Self::Unhealthy => format!(
+                "waits until the ensemble is ready and not degraded: to apply it now, run `{} restart {}`",
+                ensemble.plugin(),
+                ensemble.name()
+            ),
+            Self::Starting => "waits: the operator has just started".to_owned(),
+            Self::After { other: (namespace, name) } => {
+                format!(
+                    "waits until {namespace}/{name} is ready with it: see `kubectl zk status -n {namespace} {name}`"
+                )
+            }
+        };
+        format!("the template of the new operator {delay}")
     }
 }

@@ -590,8 +590,9 @@ impl<'a> RolloutPlanner<'a> {
         }
 
         // A new operator may have a newer template, which this ensemble does not get yet. The message then says why.
+        let delay = self.observed.upgrade_delay.as_ref();
         let upgrade_delay =
-            self.observed.upgrade_delay.as_ref().map(|delay| format!("; {delay}")).unwrap_or_default();
+            delay.map(|delay| format!("; {}", delay.describe(self.ensemble))).unwrap_or_default();
         Rollout::idle(Phase::Complete, None, format!("every member runs revision {target}{upgrade_delay}"))
     }
 

@@ -159,7 +159,7 @@ fn rollout_figures(context: &ReconcileContext<'_>) -> RolloutStatus {
     let hold = context.observed.upgrade_delay.as_ref().filter(|delay| **delay != UpgradeDelay::Pinned);
     RolloutStatus {
         current: context.rollout.current.map(|id| id.0),
-        hold: hold.map(ToString::to_string),
+        hold: hold.map(|delay| delay.describe(context.ensemble)),
         blocked_by: context.rollout.blocked_by.map(|reason| reason.to_string()),
         ..RolloutStatus::default()
     }

@@ -1,6 +1,6 @@
 //! A new operator renders another template. Tests which ensembles get it, and when.
 
-use zk_crd::{ConditionType, PAUSE, strict};
+use zk_crd::{ConditionType, PAUSE, RESTARTED_AT, strict};
 use zk_plan::{
     Ensemble, MemberId, Release, Revision, TransitionLevel, TransitionStage, Upgrade, UpgradeDelay, upgrade,
     was_upgrading,
@@ -102,6 +102,20 @@ fn a_change_of_the_resource_waits_for_no_other_ensemble() {
     fake.run(100);
     assert_eq!(fake.restarted(), [101, 2, 3, 1]);
     assert!(fake.done());
+}
+
+/// Fault: an ensemble whose old image was gone waited for its own health, and named no way out.
+#[test]
+fn the_wait_of_an_unhealthy_ensemble_names_the_command_that_ends_it() {
+    let (mut fake, _) = earlier();
+    fake.upgrade_delay = Some(UpgradeDelay::Unhealthy);
+    let hold = fake.run(5).status.rollout.hold.expect("a wait");
+    assert!(hold.ends_with("run `kubectl zk restart zoo`"), "{hold}");
+
+    fake.annotate(RESTARTED_AT, "2027-01-01T00:00:00Z");
+    let planned = fake.run(100);
+    assert_eq!(fake.restarted(), [101, 2, 3, 1]);
+    assert_eq!(planned.status.rollout.last_completed_release, Some(Release::own().to_string()));
 }
 
 /// Fault: a new default changed these revisions too. All ensembles seemed edited and restarted at once, pinned ones included.
