@@ -18,8 +18,19 @@ engine=${CONTAINER_ENGINE:-$(command -v docker || command -v podman || true)}
 [ -n "$engine" ] || die "on this system, the build runs in a container: install Docker or Podman, and run this again"
 said=$("$engine" info 2>&1 >/dev/null) || die "$engine does not answer: start it, and run this again. It says: $said"
 
+# The folders of the repository. In a worktree, or in a clone with --shared or --reference, some are outside of the checkout.
+git_folders() {
+  [ -e "$repo/.git" ] || return 0
+  git -C "$repo" rev-parse --path-format=absolute --git-common-dir
+  git -C "$repo" -c core.quotePath=false count-objects -v | sed -n 's/^alternate: //p'
+}
+
 name=zkensemble-$$
 options=(--rm --init "--name=$name" --sig-proxy=false --security-opt=label=disable "--volume=$repo:$repo:ro" "--workdir=$repo")
+# The build asks git for the commit.
+while IFS= read -r folder; do
+  [ "$folder" -ef "$repo/.git" ] || options+=("--volume=$folder:$folder:ro")
+done < <(git_folders)
 # Cargo compares the times of files, so each checkout needs its own build.
 options+=("--volume=zkensemble-build-$(printf %s "$repo" | cksum | cut -d ' ' -f 1):/build" --volume=zkensemble-crates:/usr/local/cargo/registry)
 case ${1:-} in

@@ -1,10 +1,12 @@
-"""The first commands on a system that lacks something: each names it before it downloads or builds."""
+"""The first commands on an unusual system. If it lacks something, each names that before it downloads or builds."""
 
+import re
 import shutil
 import subprocess
 import sys
 
 import pytest
+from making import call
 from project import REPO
 
 BASIC = ("bash", "sh", "env", "dirname", "uname", "id", "sed", "grep", "cat", "tr", "head", "cut", "cksum", "sha256sum")
@@ -36,3 +38,17 @@ def test_a_first_command_names_what_is_missing(tmp_path, target, programs, messa
         (tmp_path / name).chmod(0o755)
     done = subprocess.run([shutil.which("make"), target], cwd=REPO, env={"PATH": str(tmp_path), "HOME": str(tmp_path)}, capture_output=True, text=True)
     assert (done.returncode, done.stdout) == (2, "") and message in done.stderr, done.stderr
+
+
+@pytest.mark.parametrize(("copy", "elsewhere"), [(("worktree", "add"), [".git"]), (("clone", "--shared", "."), [".git/objects"]), (("clone", "."), [])])
+def test_the_container_gets_the_whole_repository_of_a_checkout(tmp_path, copy, elsewhere):
+    """Fault: git failed in the container, and with it the build."""
+    origin, checkout = tmp_path / "größeres origin", tmp_path / "checkout"
+    (origin / "packaging").mkdir(parents=True)
+    shutil.copy(REPO / "packaging/container.sh", origin / "packaging")
+    for arguments in (("init",), ("add", "."), ("commit", "--message=first"), (*copy, checkout)):
+        call("git", "-c", "user.name=test", "-c", "user.email=test@example.com", *arguments, folder=origin)
+
+    arguments = call(checkout / "packaging/container.sh", "demo", CONTAINER_ENGINE="echo")
+
+    assert re.findall("--volume=(/[^:]+):", arguments) == [str(checkout), *(str(origin / folder) for folder in elsewhere)]
