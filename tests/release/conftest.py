@@ -16,7 +16,11 @@ def dist():
     """A copy of what `make release` writes, because `make publish` writes there too. The workflow `release` publishes this copy."""
     make("release", REGISTRY=FOR_REGISTRY)
     shutil.rmtree(TARGET / "tested", ignore_errors=True)
-    return shutil.copytree(TARGET / "dist", TARGET / "tested")
+
+    # Debian may publish an update during the run. Tests compare their builds with this one.
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("SAME_PACKAGES", "1")
+        yield shutil.copytree(TARGET / "dist", TARGET / "tested")
 
 
 @pytest.fixture(scope="session")

@@ -32,7 +32,7 @@ def write_engine(folder: Path) -> Path:
     shared = shlex.join(option for name, place in places.items() for option in (f"--volume={place}:{place}", f"--env={name}={place}"))
     program = folder / "podman"
     program.write_text(f"""#!/bin/sh
-if [ "$1" = run ]; then shift && set -- run {shlex.join(LIMITS)} {shared} "$@"; fi
+if [ "$1" = run ]; then shift && set -- run {shlex.join(LIMITS)} {shared} --env=SAME_PACKAGES "$@"; fi
 exec {shlex.join(podman(folder))} "$@"
 """)
     program.chmod(0o755)

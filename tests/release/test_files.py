@@ -64,7 +64,7 @@ def test_a_second_release_compiles_nothing(dist):
     """Fault: the builds for the two architectures made each other's build scripts out of date."""
     programs = sorted(TARGET.glob("*-unknown-linux-gnu/release/zk-operator"))
     before = [program.stat().st_mtime_ns for program in programs]
-    make("release", SAME_PACKAGES="1")
+    make("release")
     assert len(programs) == len(Architecture) and [program.stat().st_mtime_ns for program in programs] == before
 
 

@@ -28,7 +28,7 @@ def test_a_published_release_is_signed_and_its_tags_keep_their_content(dist, key
     assert "authentication required" in make("publish", **given | {"REGISTRY_PASSWORD": "wrong"}, succeeds=False)
     assert f"oci://{name}/charts/zk-operator --version {tag}" in make("publish", **given)
     # A run that was interrupted can be repeated.
-    make("publish", "SAME_PACKAGES=1", **given)
+    make("publish", **given)
     make("publish", f"DIST={TARGET / 'dist'}", **given)
     assert "names another registry" in make("publish", f"DIST={dist}", **given, succeeds=False)
 
