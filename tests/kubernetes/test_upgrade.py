@@ -94,6 +94,7 @@ def test_helm_goes_back_to_the_previous_operator_and_its_server(commit, crd, nam
         return {pod["spec"]["containers"][0]["image"] for pod in zoo.pods().values()}
 
     old = images()
+    (old_tag,) = {image.rpartition(":")[2] for image in old}
     try:
         with S3(tmp_path, host_address()) as s3, writing(zoo.address(), 1) as writers:
             installed.put(CHART, "--reuse-values", f"--set={tags(commit, '')}")
@@ -113,7 +114,7 @@ def test_helm_goes_back_to_the_previous_operator_and_its_server(commit, crd, nam
                 namespace.type(block("tasks/upgrade.md", '"autoSessionSecret":"false"'))
                 wait_until(lambda: pods.isdisjoint(pod["metadata"]["uid"] for pod in zoo.pods().values()), 200, "all members have restarted", pause_s=0.5)
                 zoo.wait_rolled_out()
-                namespace.type(block("tasks/upgrade.md", '"autoSessionSecret":null').replace("0.4.0", commit))
+                namespace.type(block("tasks/upgrade.md", '"autoSessionSecret":null').replace("0.4.0", old_tag))
                 wait_until(lambda: images() == old, 200, "all members run the old server", pause_s=0.5)
                 zoo.wait_rolled_out()
             writers = [*writers, *later]
