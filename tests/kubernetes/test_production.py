@@ -161,6 +161,8 @@ def test_planned_steps_close_no_connection_and_nothing_loses_a_write(operator: o
                 assert database.log.read_text().count("Keeper feature flag MULTI_READ: enabled") == 1
                 assert [site.zoo.condition(name)["status"] for name in ("SettingsEffective", "KeeperFlags")] == ["absent"] * 2
                 diverge(site)
+            # An orderly end would drop the tables of this in-memory database, and with them their znodes.
+            database.process.kill()
         writes = reports.read_text().count("done writes")
         restore(site)
         with site.proxy() as proxy, site.clickhouse(proxy) as database, client(f"{proxy.address}/curator", auth_data=[("digest", "curator:second")]) as zk:
