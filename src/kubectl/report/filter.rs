@@ -3,6 +3,7 @@
 use serde::Serialize;
 use serde_json::Value;
 use zk_crd::ZkEnsemble;
+use zk_plan::agent::ORIGIN;
 use zk_plan::redaction::{SUPER_DIGEST, hide_fields};
 use zk_text::redact;
 use zk_text::redact::LEFT_OUT;
@@ -46,6 +47,8 @@ impl Filter {
             }
             Value::Array(items) => items.iter_mut().for_each(|item| self.hide_quotes(name, item)),
             Value::String(text) if name == "message" => *text = self.text(text),
+            // It is a copy of the spec, with the secrets. The report has the spec without them.
+            Value::String(text) if name == ORIGIN => LEFT_OUT.clone_into(text),
             Value::String(text) if name == "zoo.cfg" => {
                 let line = |line: &str| match line.split_once('=') {
                     Some((SUPER_DIGEST, _)) => format!("{SUPER_DIGEST}={LEFT_OUT}\n"),

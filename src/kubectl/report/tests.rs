@@ -52,6 +52,7 @@ fn objects(kind: &str) -> Vec<Value> {
         "statefulsets" => vec![object("zoo", OPERATOR, json!({})), object("zoo-broker", "Helm", json!({}))],
         "configmaps" => vec![
             object("zoo-1", OPERATOR, json!({ "data": { "zoo.cfg": settings } })),
+            object("zoo.origin", OPERATOR, json!({ "data": { "origin.json": ensemble().to_string() } })),
             object("zoo-broker", "Helm", json!({ "data": { "password": "neighbour" } })),
         ],
         "pods" => vec![
