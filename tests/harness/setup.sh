@@ -8,7 +8,7 @@
 #   setup.sh test      JDK, Maven and those jars, the venv, Helm, the test cluster            (make test)
 #   setup.sh full      the above and all that follows, except the tools of a release          (make test-full)
 #   setup.sh deny      Rust and cargo-deny, built once (about 3 minutes)                      (make deny)
-#   setup.sh e2e       Rust, JDK, the Python venv, Helm, versitygw, chdb-core, Argo CD, Velero, and the test cluster unless E2E_KUBECONFIG names one  (make e2e)
+#   setup.sh e2e       Rust, JDK, the Python venv, Helm, versitygw, chdb-core, the C client, Chromium, Argo CD, Velero, and the test cluster unless E2E_KUBECONFIG names one  (make e2e)
 #   setup.sh acceptance  Rust, JDK, Maven, Go, Node, and the suites of tests/clients/acceptance  (make acceptance)
 #   setup.sh applications  JDK, Maven, the Python venv, and the applications of tests/clients/applications
 #   setup.sh cluster   a Kubernetes from conda-forge and Debian if micromamba is installed, else the next
@@ -389,6 +389,25 @@ setup_test() {
   say "test tools ready: Java server $ZOOKEEPER_VERSION, kazoo $KAZOO_VERSION"
 }
 
+setup_e2e() {
+  setup_build
+  setup_java
+  setup_python
+  setup_any_helm
+  setup_s3
+  setup_chdb
+  setup_c_client
+  setup_browser
+  setup_released
+  setup_cert_manager
+  setup_argo_cd
+  setup_gitops
+  setup_velero
+  [ -z "${E2E_KUBECONFIG:-}" ] || return 0
+  setup_newest
+  setup_kube_router
+}
+
 setup_full() {
   setup_test
   fill_deny
@@ -420,7 +439,7 @@ profile) setup_profile ;;
 test) setup_test ;;
 full) setup_full ;;
 deny) setup_deny && setup_python ;;
-e2e) setup_build && setup_java && setup_s3 && setup_python && setup_chdb && setup_any_helm && setup_released && setup_cert_manager && setup_argo_cd && setup_gitops && setup_velero && { [ -n "${E2E_KUBECONFIG:-}" ] || { setup_newest && setup_kube_router; }; } ;;
+e2e) setup_e2e ;;
 acceptance) setup_build && setup_java && setup_python && setup_acceptance ;;
 applications) setup_java && setup_python && setup_applications ;;
 cluster) setup_cluster ;;

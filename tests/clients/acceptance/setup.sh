@@ -105,9 +105,11 @@ setup_kazoo_suite() {
   fi
 }
 
+setup_c_client() { [ -e /usr/include/zookeeper/zookeeper.h ] || apt_install libzookeeper-mt-dev; }
+
 setup_acceptance() {
+  setup_c_client
   local need=()
-  [ -e /usr/include/zookeeper/zookeeper.h ] || need+=(libzookeeper-mt-dev)
   have node || need+=(nodejs)
   have npm || need+=(npm)
   apt_install "${need[@]}"
