@@ -12,8 +12,12 @@ from zkharness.places import REPO, STORING_BUILDS
 Schema = dict[str, Any]
 # Quantities got the pattern of Kubernetes, and sizes two more units.
 CHANGED_IN_FC38864 = re.compile(r"\.(divisor|(limits|requests)\[]|sizeLimit|size|max|step): pattern")
-# The operator has to tell an absent field from false. A resource that has stored neither keeps its clients by its status.
-DROPPED_DEFAULT = ".spec.networkPolicy.enabled: default"
+DROPPED_DEFAULTS = (
+    # The operator has to tell an absent field from false. A resource that has stored neither keeps its clients by its status.
+    ".spec.networkPolicy.enabled: default",
+    # The operator applies the same default if there is a secretName, which the earlier schemas require.
+    ".spec.tls.client.clientAuth: default",
+)
 
 
 def schema_of(definition: str) -> Schema:
@@ -52,7 +56,7 @@ def test_each_schema_takes_what_that_of_an_earlier_build_takes(commit: str) -> N
     assert "crds/zkensembles.yaml" in files
     for file in files:
         old = schema_of(subprocess.check_output(["git", "show", f"{commit}:{file}"], cwd=REPO, text=True))
-        found = [one for one in breaks(old, schema_of((REPO / file).read_text())) if one != DROPPED_DEFAULT]
+        found = [one for one in breaks(old, schema_of((REPO / file).read_text())) if one not in DROPPED_DEFAULTS]
         assert [one for one in found if not (commit == STORING_BUILDS[0] and CHANGED_IN_FC38864.search(one))] == [], file
 
 
