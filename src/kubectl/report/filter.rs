@@ -13,7 +13,8 @@ const KNOWN_MIN: usize = 8;
 
 /// Removes the values that may be secret.
 pub(super) struct Filter {
-    /// Those of the resource, the longest first. A sidecar may log them, and an event may quote them.
+    /// Those of the resource. A sidecar may log them, and an event may quote them. The longest comes first, because it may contain
+    /// a shorter one.
     known: Vec<String>,
 }
 
@@ -47,8 +48,9 @@ impl Filter {
             }
             Value::Array(items) => items.iter_mut().for_each(|item| self.hide_quotes(name, item)),
             Value::String(text) if name == "message" => *text = self.text(text),
-            // It is a copy of the spec, with the secrets. The report has the spec without them.
+            // The record for backups keeps the annotations of the Service, which may be secret. `ensemble.yaml` has the rest of it.
             Value::String(text) if name == ORIGIN => LEFT_OUT.clone_into(text),
+            // The settings are one text, so `hide_fields` does not see the digest in them.
             Value::String(text) if name == "zoo.cfg" => {
                 let line = |line: &str| match line.split_once('=') {
                     Some((SUPER_DIGEST, _)) => format!("{SUPER_DIGEST}={LEFT_OUT}\n"),
