@@ -5,6 +5,7 @@ use serde_json::Value;
 use zk_crd::ZkEnsemble;
 use zk_plan::agent::ORIGIN;
 use zk_plan::redaction::{SUPER_DIGEST, hide_fields};
+use zk_plan::template::objects::SETTINGS;
 use zk_text::redact;
 use zk_text::redact::LEFT_OUT;
 
@@ -51,7 +52,7 @@ impl Filter {
             // The record for backups keeps the annotations of the Service, which may be secret. `ensemble.yaml` has the rest of it.
             Value::String(text) if name == ORIGIN => LEFT_OUT.clone_into(text),
             // The settings are one text, so `hide_fields` does not see the digest in them.
-            Value::String(text) if name == "zoo.cfg" => {
+            Value::String(text) if name == SETTINGS => {
                 let line = |line: &str| match line.split_once('=') {
                     Some((SUPER_DIGEST, _)) => format!("{SUPER_DIGEST}={LEFT_OUT}\n"),
                     _ => format!("{line}\n"),

@@ -32,7 +32,7 @@ use crate::observation::loss::Loss;
 use crate::observation::observed::Process;
 use crate::observation::view::{EnsembleView, Leadership, MemberHealth, MemberView};
 use crate::step::Step;
-use crate::template::objects::{CONFIG_DIR, CONTAINER};
+use crate::template::objects::{CONFIG_DIR, CONTAINER, SETTINGS};
 
 /// Seconds for which DNS may keep the address of a deleted pod, as on GKE and AKS.
 const DNS_SECONDS: i64 = 30;
@@ -468,7 +468,7 @@ pub(crate) fn trust_command(context: &ReconcileContext<'_>) -> Option<String> {
 
     let kubectl = context.ensemble.in_namespace("kubectl");
     let command =
-        |pod| format!("{kubectl} exec {pod} -c {CONTAINER} -- zk-server trust {CONFIG_DIR}/zoo.cfg");
+        |pod| format!("{kubectl} exec {pod} -c {CONTAINER} -- zk-server trust {CONFIG_DIR}/{SETTINGS}");
     Some(trusted.iter().map(command).collect::<Vec<_>>().join(" && "))
 }
 

@@ -22,7 +22,7 @@ use crate::template::zoo_cfg::{pod_settings, server_lines};
 /// Label with the revision whose settings the ConfigMap has.
 pub(super) const REVISION_LABEL: &str = "zkensemble.dev/revision";
 /// Key and file name of the settings.
-pub(super) const SETTINGS: &str = "zoo.cfg";
+pub const SETTINGS: &str = "zoo.cfg";
 /// Key and file name of the list of members, as upstream names it.
 pub(super) const MEMBERS: &str = "zoo.cfg.dynamic";
 /// Key of the [`MembershipRecord`].

@@ -34,7 +34,7 @@ pub use self::agent::{AGENT, agent, runs_agent};
 pub use self::argo_cd::{KEPT_BY_ARGO, lacking_for_argo};
 pub use self::certificate::CERTIFICATE_KIND;
 pub use self::config_map::{
-    client_ca_name, members_name, put_settings, recorded, revision_of_config, saved_hints,
+    SETTINGS, client_ca_name, members_name, put_settings, recorded, revision_of_config, saved_hints,
 };
 pub(crate) use self::desired_state::CONFIG_DIR;
 pub use self::desired_state::{DesiredState, Manifest, MembershipRecord, ObjectKind};
