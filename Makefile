@@ -58,7 +58,7 @@ test-release: ## a release, and each way to install it; leaves its files in targ
 
 e2e: ## the operator and the server on a real Kubernetes; E2E_KEEP=1 leaves it up
 	@$(SETUP) e2e && $(SETUP) prometheus
-	@$(RUN_TESTS) full --only k8s
+	@$(RUN_TESTS) full --only k8s,k8s_alone
 
 acceptance: build ## suites of other projects against both servers; ACCEPTANCE="--only kazoo --server ours" runs a part
 	@$(SETUP) acceptance

@@ -50,6 +50,8 @@ def test_each_level_contains_the_one_before_and_the_full_one_has_each_test(file,
 
 def test_make_test_runs_the_operator_on_kubernetes():
     assert stages_of("tests/kubernetes/test_rollout.py", ["slice"], Level.TEST) == ["k8s"]
+    assert stages_of("tests/kubernetes/test_runbook.py", [], Level.TEST) == []
+    assert stages_of("tests/kubernetes/test_runbook.py", [], Level.FULL) == ["k8s_alone"]
 
 
 def test_the_tests_of_programs_are_found_like_those_of_libraries():

@@ -68,11 +68,13 @@ def stages(level: Level) -> list[Stage]:
     table.append(Stage("processes", [SANDBOX, *pytest(level, "processes", min(2 * cores, 12), 300)], needs=("programs",), environment={"ZK_TEST_LEVEL": level}))
     if full:
         oldest = {"E2E_KUBERNETES": "oldest", "E2E_INDEX": str((int(os.environ.get("E2E_INDEX", "0")) + 10) % 50)}
+        newest = {"E2E_KUBERNETES": "newest"}
         table += [
             on_kubernetes(level, "k8s_oldest", 1, oldest),
             Stage("acceptance", pytest(level, "acceptance", 1, 7200), needs=("programs",), after=("processes",)),
             # Two clusters need two cores. Beside the JVMs of the suites, members miss their elections.
-            on_kubernetes(level, "k8s", 1 if os.environ.get("E2E_KUBECONFIG") else 2, {"E2E_KUBERNETES": "newest"}, ("k8s_oldest", "acceptance")),
+            on_kubernetes(level, "k8s", 1 if os.environ.get("E2E_KUBECONFIG") else 2, newest, ("k8s_oldest", "acceptance")),
+            on_kubernetes(level, "k8s_alone", 1, newest, ("k8s_oldest", "acceptance", "k8s")),
         ]
     else:
         table.append(on_kubernetes(level, "k8s", 1, {}))

@@ -30,6 +30,8 @@ STAGE_OF = {
     "tests/repo/lints": "lints",
     "server/tests/server": "processes",
     "tests/operator/local": "processes",
+    # It runs its procedures side by side. Beside a second cluster, their members get too little time to run.
+    "tests/kubernetes/test_runbook.py": "k8s_alone",
     "tests/kubernetes": "k8s",
     "tests/clients/acceptance/test_suites.py": "acceptance",
     # These measure the server, or their members elect another leader when they get no time to run.
@@ -45,6 +47,7 @@ STAGE_OF = {
 ONLY_FULL = (
     "tests/clients/acceptance/test_suites.py",
     "tests/clients/applications",
+    "tests/kubernetes/test_runbook.py",
     "tests/server/consistency",
     "tests/server/differential/test_corner_cases.py",
     "tests/server/differential/test_throttling.py",
