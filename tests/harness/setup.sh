@@ -410,23 +410,15 @@ setup_e2e() {
 
 setup_full() {
   setup_test
-  fill_deny
   setup_helm
-  setup_newest
+  setup_e2e
   setup_oldest
-  setup_cert_manager
-  setup_argo_cd
-  setup_gitops
-  setup_velero
-  setup_kube_router
-  setup_released
-  setup_s3
+  fill_deny
   setup_azure
   setup_kerberos
   setup_debian
   setup_consistency
   setup_applications
-  setup_browser
   setup_acceptance
   setup_site
 }
