@@ -109,14 +109,10 @@ def test_a_member_with_copied_files_waits_for_an_absent_voter_until_the_user_end
     archives = archives_of([volume])
 
     with nodes_lost(zoo.pods()[absent]["spec"]["nodeName"]):
-        operator.stop()
-        try:
-            with volume.offline():
-                restore([volume], archives)
-                # A tool that copies a running member may catch its hard state in the middle of a write.
-                volume.shell("truncate -s 7 promises*")
-        finally:
-            operator.start()
+        with operator.down(), volume.offline():
+            restore([volume], archives)
+            # A tool that copies a running member may catch its hard state in the middle of a write.
+            volume.shell("truncate -s 7 promises*")
 
         wait = f"{copied} does not vote until {absent} is back"
         wait_until(lambda: wait in namespace.zk("status", "zoo"), 120, "the status names the absent voter", pause_s=1)
@@ -173,15 +169,12 @@ def test_volumes_restored_to_an_older_state_degrade_the_ensemble_until_the_user_
     with client(zoo.address()) as zk:
         lost = zk.create("/lost", include_data=True)[1].czxid
     wait_until(lambda: int(zoo.status()["lastCommit"]["zxid"], 16) >= lost, 90, "the status has the write", pause_s=0.5)
-    operator.stop()
-    try:
+    with operator.down():
         with contextlib.ExitStack() as stack:
             restore([stack.enter_context(volume.offline()) for volume in volumes], archives)
         namespace.wait_ready(3)
         with client(zoo.address()) as zk:
             assert zk.create("/later", include_data=True)[1].czxid > lost, "the order of the zxids shows no loss"
-    finally:
-        operator.start()
     message = zoo.wait_reason("Degraded", "WritesLost")
     committed = zoo.status()["lostWrites"]["committed"]
     assert f"had committed {committed}" in message

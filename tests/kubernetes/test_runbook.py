@@ -7,6 +7,7 @@ Only one of them uses the third node, because it turns that node off.
 import contextlib
 import json
 import re
+import signal
 import tarfile
 import threading
 from concurrent.futures import ThreadPoolExecutor
@@ -373,19 +374,15 @@ def test_a_user_repairs_the_quorum_without_an_operator(operator, namespace, tmp_
 
     # In the first 30 s of an ensemble, only the operator can tell a restarted member where the others are.
     until(lambda: all(names.is_known(zoo.host(pod)) for pod in zoo.pods()), "DNS knows the members")
-    operator.kill()
-    try:
-        with Volume(namespace, down).offline():
-            volume.shell("truncate --size=10 snapshot.*")
-            zoo.kill(damaged)
-            until(lambda: fact("data_error"), "the member finds the damage")
-            namespace.zk("resync", zoo.name, damaged)
-            page.run("Repair a member without the operator", "--direct", POD=damaged)
-            until(lambda: fact("synced"), "the quorum is back")
-            assert zoo.served_by(damaged, "/kept") == b"here"
-            quarantine = volume.shell("ls -d ../quarantine-*")
-    finally:
-        operator.start()
+    with operator.down(signal.SIGKILL), Volume(namespace, down).offline():
+        volume.shell("truncate --size=10 snapshot.*")
+        zoo.kill(damaged)
+        until(lambda: fact("data_error"), "the member finds the damage")
+        namespace.zk("resync", zoo.name, damaged)
+        page.run("Repair a member without the operator", "--direct", POD=damaged)
+        until(lambda: fact("synced"), "the quorum is back")
+        assert zoo.served_by(damaged, "/kept") == b"here"
+        quarantine = volume.shell("ls -d ../quarantine-*")
     # A resync comes before a rollout, so a request that still waited would have run by the end of this one.
     namespace.zk("restart", zoo.name, "--wait", timeout_s=240)
     assert_kept(zoo)

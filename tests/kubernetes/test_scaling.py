@@ -1,5 +1,6 @@
 """Members come and go while clients write, over volumes that were kept, and a lost majority is recovered on request."""
 
+import signal
 import time
 
 import pytest
@@ -49,12 +50,9 @@ def test_a_majority_that_lost_its_volumes_is_recovered_from_the_copy_that_a_pers
         zk.create("/kept", b"here")
 
     # An operator that sees the members stop learns what they have acknowledged, and then needs no person.
-    operator.kill()
-    try:
+    with operator.down(signal.SIGKILL):
         namespace.kubectl("delete", "pvc", "data-zoo-0", "data-zoo-1", "--wait=false")
         namespace.delete_pods("zoo-0", "zoo-1")
-    finally:
-        operator.start()
 
     wait_until(lambda: zoo.condition("Available")["reason"] == "NoLeader", 60, "the quorum is lost", pause_s=0.5)
     wait_until(lambda: [m["state"] for m in zoo.status()["members"]][:2] == ["without data"] * 2, 120, "two members without data", pause_s=0.5)

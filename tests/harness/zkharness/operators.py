@@ -5,6 +5,8 @@ import os
 import re
 import signal
 import subprocess
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Self
 from urllib.request import Request, urlopen
@@ -93,6 +95,13 @@ class Operator:
 
     def kill(self) -> int:
         return self._end(signal.SIGKILL)
+
+    @contextmanager
+    def down(self, ended_by: signal.Signals = signal.SIGTERM) -> Iterator[None]:
+        """The operator does not run during the block."""
+        self._end(ended_by)
+        yield
+        self.start()
 
     def _end(self, number: int) -> int:
         assert self.process, "the operator was never started"
