@@ -592,7 +592,13 @@ fn answer(id: MemberId, member: &ObservedMember) -> Option<&ServerStatus> {
 
 fn leadership<'a>(membership: &Membership, observed: &'a Observed) -> Leadership<'a> {
     let answers = membership.voters.iter().filter_map(|id| answer(*id, observed.members.get(id)?));
-    let leaders: Vec<&ServerStatus> = answers.filter(|status| status.leads()).collect();
+    let mut leaders: Vec<&ServerStatus> = answers.filter(|status| status.leads()).collect();
+
+    // Old votes can elect a member that has just started. It finds no quorum and gives up, while the real leader goes on serving.
+    if leaders.iter().any(|status| status.synced) {
+        leaders.retain(|status| status.synced);
+    }
+
     let leader = match leaders.as_slice() {
         [] => return Leadership::None,
         [leader] => *leader,

@@ -161,3 +161,17 @@ fn the_platforms_opinion_opens_no_gate() {
         assert!(planned.reconciler.is_none(), "{:?}: {}", case.says, planned.summary);
     }
 }
+
+/// Fault: the status said `not serving` during a rollout, because old votes had elected the member that had just started.
+#[test]
+fn a_member_that_is_elected_without_a_quorum_ends_no_service_and_holds_the_rollout() {
+    let mut fake = edited(3);
+    fake.member(3).lie =
+        Some(|server_status| (server_status.role, server_status.synced) = (Role::Leader, false));
+
+    let boots = [1, 2].map(|id| fake.member(id).boot);
+    let planned = fake.run(30);
+    let available = planned.status.condition(zk_crd::ConditionType::Available).expect("it is computed");
+    assert_eq!(available.status, "True", "{}", available.message);
+    assert_eq!([1, 2].map(|id| fake.member(id).boot), boots, "the two that serve were not restarted");
+}
