@@ -157,6 +157,7 @@ def test_the_first_record_of_a_spec_gives_a_manifest(tmp_path):
         files.extractall(tmp_path, filter="data")
     manifest = plugin("restore", "zoo", "--from", tmp_path / "zk", "--manifest")
     assert "namespace: sample-05f5d50" in manifest and "reclaimPolicy: Delete" in manifest
+    assert manifest.startswith("# the namespace sample-05f5d50 needs "), "the file keeps what the terminal showed"
 
 
 def test_an_agent_goes_on_from_backups_of_format_1(single, tmp_path):

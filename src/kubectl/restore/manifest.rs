@@ -79,10 +79,15 @@ pub(super) fn print(
         }
     };
 
-    notes(&ensemble).iter().for_each(|note| eprintln!("{}", Plain(note)));
+    let notes = notes(&ensemble);
+    notes.iter().for_each(|note| eprintln!("{}", Plain(note)));
     match scope.output {
         Some(_) => println!("{}", serde_json::to_string_pretty(&ensemble)?),
-        None => print!("{}", serde_yaml::to_string(&ensemble)?),
+        None => {
+            // Whoever applies the file may not have seen the terminal.
+            notes.iter().for_each(|note| println!("# {}", Plain(note)));
+            print!("{}", serde_yaml::to_string(&ensemble)?);
+        }
     }
     Ok(())
 }
