@@ -41,11 +41,11 @@ impl<Id> ServerStatus<Id> {
         matches!(self.disk(), DiskState::Low | DiskState::Critical)
     }
 
-    /// Whether it leads, and refuses writes that add data because its disk is full. The alert and the operator's status both
-    /// take `DiskFull` from here.
+    /// Whether it leads, and refuses writes that add data because its disk is full, or one that each quorum needs. The alert
+    /// and the operator's status both take `DiskFull` from here.
     #[must_use]
-    pub fn leads_with_full_disk(&self) -> bool {
-        self.leads() && self.disk() == DiskState::Critical
+    pub fn refuses_for_full_disk(&self) -> bool {
+        self.leads() && (self.disk() == DiskState::Critical || self.quorum_disk_full)
     }
 
     /// Whether it is replacing its data with the leader's now.
@@ -84,7 +84,7 @@ impl<Id> ServerStatus<Id> {
             ("ResyncFailed", has_failed || self.resync_hangs()),
             ("HistoryKept", self.kept_histories().next().is_some()),
             ("DiskPressure", self.disk_pressure()),
-            ("DiskFull", self.leads_with_full_disk()),
+            ("DiskFull", self.refuses_for_full_disk()),
             ("MemoryFull", self.leads() && self.memory.full),
             ("WritesSlow", self.latency.as_ref().is_some_and(|latency| latency.is_slow)),
         ]

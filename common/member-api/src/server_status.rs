@@ -79,6 +79,9 @@ pub struct ServerStatus<Id = i64> {
     pub disk_state: DiskState,
     /// Whether it keeps reserved space, so that it can write epoch files on a full disk.
     pub disk_reserve: bool,
+    /// Whether it leads, and each quorum needs a follower whose disk is full.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub quorum_disk_full: bool,
     /// How much of its memory the data takes.
     pub memory: MemoryStatus,
     /// Whether it is draining.

@@ -101,6 +101,8 @@ pub struct PeerStatus {
     pub data_max: usize,
     /// It orders the writes, and refuses those that add data because memory is full.
     pub memory_full: bool,
+    /// It leads, and refuses writes that add data because each quorum needs a follower with a full disk.
+    pub quorum_disk_full: bool,
     /// It takes no clients, and its disk was far behind when it last had a leader.
     pub disk_slow: bool,
 }

@@ -76,7 +76,9 @@ pub struct Shared {
     parking_is_long: AtomicBool,
     /// See [`Self::interruptions`].
     interruptions: AtomicU64,
-    /// Free space is below `disk.criticalBytes`.
+    /// See [`Self::snapshot_bytes`]. 0 while it is unknown.
+    snapshot_bytes: AtomicU64,
+    /// Free space is below `disk.criticalBytes`: here, or at a follower that this leader needs for a quorum.
     pub(crate) disk_full: AtomicBool,
 }
 
@@ -102,6 +104,15 @@ impl Shared {
 
     pub(crate) fn set_extensions(&self, extensions: Extensions) {
         self.extensions.store(extensions as u8, Ordering::Release);
+    }
+
+    /// An estimate of a snapshot of the tree, at the last measurement of the disk. `None` before the member has served.
+    pub fn snapshot_bytes(&self) -> Option<u64> {
+        Some(self.snapshot_bytes.load(Ordering::Relaxed)).filter(|bytes| *bytes > 0)
+    }
+
+    pub(crate) fn set_snapshot_bytes(&self, bytes: u64) {
+        self.snapshot_bytes.store(bytes, Ordering::Relaxed);
     }
 
     /// The tag for the id of a new session.

@@ -124,14 +124,18 @@ impl DiskSpace {
         )
     }
 
-    /// The bytes of logs that must go, so that the next snapshot leaves the critical space free. 0 if it does, if the logs are on
-    /// another volume, or if no file goes for lack of space.
-    pub fn logs_in_way_of_snapshot(&self) -> u64 {
-        if !self.is_one_volume() || self.low_of(self.snapshots) == 0 {
-            return 0;
-        }
-        let needed = self.newest_snapshot_bytes.saturating_add(self.critical_of(self.snapshots));
-        needed.saturating_sub(self.snapshots.free)
+    /// The bytes that giving up the oldest snapshot must free on its volume, if the next one would not leave the critical space free.
+    /// 0 if it would, or if no file goes for lack of space. `tree` is [`Shared::snapshot_bytes`](crate::Shared::snapshot_bytes).
+    pub fn bytes_in_way_of_snapshots(&self, tree: Option<u64>) -> u64 {
+        // The tree may have shrunk since the newest snapshot, and its estimate ignores compression.
+        let next = self.newest_snapshot_bytes.min(tree.unwrap_or(u64::MAX));
+        let lacking = |snapshots: u64| {
+            let needed = next.saturating_mul(snapshots).saturating_add(self.critical_of(self.snapshots));
+            needed.saturating_sub(self.snapshots.free)
+        };
+
+        // Without the oldest snapshot, the next purge needs two new ones.
+        if self.low_of(self.snapshots) == 0 || lacking(1) == 0 { 0 } else { lacking(2) }
     }
 
     /// True if a history that has its first snapshot, of `snapshot` bytes, has space for those that follow before a purge.
@@ -203,7 +207,7 @@ impl DiskSpace {
     }
 
     /// Volumes of equal size count as one, which is the careful reading.
-    fn is_one_volume(&self) -> bool {
+    pub fn is_one_volume(&self) -> bool {
         self.logs.total == self.snapshots.total
     }
 
@@ -288,13 +292,15 @@ mod tests {
     }
 
     #[test]
-    fn logs_are_in_the_way_only_of_a_snapshot_that_does_not_fit_on_their_volume() {
+    fn old_files_are_in_the_way_only_of_a_snapshot_that_does_not_fit() {
         let with_snapshot = |free| DiskSpace { newest_snapshot_bytes: 100, ..space(free, 1000) };
-        assert_eq!([125, 120].map(|free| with_snapshot(free).logs_in_way_of_snapshot()), [0, 5]);
+        assert_eq!([125, 120].map(|free| with_snapshot(free).bytes_in_way_of_snapshots(None)), [0, 105]);
 
-        let split = DiskSpace { logs: Volume { total: 500, free: 1 }, ..with_snapshot(120) };
+        let for_tree = |bytes| with_snapshot(20).bytes_in_way_of_snapshots(Some(bytes));
+        assert_eq!([10, 100, 300].map(for_tree), [25, 205, 205]);
+
         let off = DiskSpace { low: Some(0), critical: Some(0), ..with_snapshot(1) };
-        assert_eq!([split, off].map(|space| space.logs_in_way_of_snapshot()), [0, 0]);
+        assert_eq!(off.bytes_in_way_of_snapshots(None), 0);
     }
 
     #[test]

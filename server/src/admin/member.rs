@@ -95,6 +95,7 @@ pub(super) fn server_status(admin: &Admin, peer_status: &PeerStatus) -> ServerSt
         read_only: peer_status.read_only,
         disk_state: disk_state(admin.storage.headroom()),
         disk_reserve: disk.reserve,
+        quorum_disk_full: peer_status.quorum_disk_full,
         memory: memory(admin, peer_status),
         self_check: admin.storage.self_check().map(self_check).unwrap_or_default(),
         draining: peer_status.draining,

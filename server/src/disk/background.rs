@@ -29,10 +29,8 @@ impl Storage {
             Ok(writer) => writer,
             Err(error) => return self.own.send(Message::Written { zxid, began, result: Err(error) }),
         };
-        let (own, tight) = (
-            self.own.clone(),
-            self.monitor.is_tight() || self.memory.may_wait_for_snapshot(tree_snapshot.footprint()),
-        );
+        let is_memory_tight = self.shared.memory.read().may_wait_for_snapshot(tree_snapshot.footprint());
+        let (own, tight) = (self.own.clone(), self.monitor.is_tight() || is_memory_tight);
         let (monitor, metrics) = (self.monitor.clone(), self.metrics.clone());
         let write = move || {
             let writes = || (!tight && !monitor.is_tight()).then(|| metrics.logged.get());
@@ -118,8 +116,9 @@ impl Storage {
         }
         // With little space, writes may wait for the purge.
         let has_time = self.status.headroom() == DiskHeadroom::Enough;
-        let logs_in_way = self.monitor.measure().logs_in_way_of_snapshot();
-        let begun = self.store.begin_purge_for_snapshot(self.live.get().snap_retain_count, logs_in_way);
+        let (space, retain) = (self.monitor.measure(), self.live.get().snap_retain_count);
+        let in_way = space.bytes_in_way_of_snapshots(self.shared.snapshot_bytes());
+        let begun = self.store.begin_purge_for_snapshot(retain, in_way, space.is_one_volume());
         let check = match begun.map(|check| if has_time { check } else { check.in_haste() }) {
             Ok(check) if check.is_quick() => return self.purge(check.verify()),
             Ok(check) => check,

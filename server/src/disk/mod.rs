@@ -29,11 +29,10 @@ use std::sync::mpsc::{Receiver, TryRecvError};
 use std::time::Instant;
 
 use tracing::{error, warn};
-use zk_core::Input;
 use zk_core::admin_actions::Marker;
-use zk_core::config::MemoryBudget;
 use zk_core::effect::{HistoryToKeep, IoId, PersistOp};
 use zk_core::input::{DiskError, Persisted};
+use zk_core::{Input, Shared};
 use zk_jute::Zxid;
 use zk_member_api::insight::SlowPeriodKind;
 use zk_store::{FileDisk, RetainedKind, Store, StoreError, retained_of_kind};
@@ -70,7 +69,7 @@ pub struct Storage {
     store: Store<FileDisk>,
     config: StorageConfig,
     live: Live,
-    memory: MemoryBudget,
+    shared: Arc<Shared>,
     receiver: Receiver<Message>,
     own: StorageHandle,
     driver: Handle,
@@ -104,7 +103,7 @@ impl Storage {
     pub fn new(
         config: StorageConfig,
         live: Live,
-        memory: MemoryBudget,
+        shared: Arc<Shared>,
         driver: Handle,
         metrics: Arc<Metrics>,
         record: Arc<Record>,
@@ -117,6 +116,7 @@ impl Storage {
             monitor: DiskMonitor::new(
                 config.clone(),
                 live.clone(),
+                shared.clone(),
                 own.clone(),
                 driver.clone(),
                 status.clone(),
@@ -125,7 +125,7 @@ impl Storage {
             store,
             config,
             live,
-            memory,
+            shared,
             receiver,
             own: own.clone(),
             driver,

@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use tracing::{error, info, warn};
-use zk_core::Input;
 use zk_core::space::{DiskHeadroom, DiskSpace, Volume};
+use zk_core::{Input, Shared};
 use zk_store::{Disk, FileDisk, footprint};
 
 use super::handle::{Message, StorageHandle};
@@ -28,6 +28,8 @@ const PAUSE_SHORT: Duration = Duration::from_millis(200);
 const PAUSE_LEAST: Duration = Duration::from_millis(20);
 /// Pause between two purges while space is short. Each snapshot starts one too.
 const PURGE_PAUSE: Duration = Duration::from_secs(60);
+/// A tree that has shrunk by this part ends that pause, because its snapshot needs less room.
+const SHRINK_SHARE: u64 = 8;
 /// Attempts of one self-check while the data changes. After that, the next self-check tries again.
 const CHECK_ATTEMPTS: usize = 3;
 
@@ -35,6 +37,7 @@ const CHECK_ATTEMPTS: usize = 3;
 pub(super) struct DiskMonitor {
     config: StorageConfig,
     live: Live,
+    shared: Arc<Shared>,
     storage: StorageHandle,
     driver: Handle,
     status: Arc<StorageStatus>,
@@ -51,12 +54,25 @@ impl DiskMonitor {
     pub(super) fn new(
         config: StorageConfig,
         live: Live,
+        shared: Arc<Shared>,
         storage: StorageHandle,
         driver: Handle,
         status: Arc<StorageStatus>,
     ) -> Arc<Self> {
         let (thread, reporting, tight, repaired, scrub) = Default::default();
-        Arc::new(Self { config, live, storage, driver, status, thread, reporting, tight, repaired, scrub })
+        Arc::new(Self {
+            config,
+            live,
+            shared,
+            storage,
+            driver,
+            status,
+            thread,
+            reporting,
+            tight,
+            repaired,
+            scrub,
+        })
     }
 
     /// Starts this thread and that of the scrub. They end with the process.
@@ -125,13 +141,17 @@ impl DiskMonitor {
     }
 
     fn run(&self) {
-        let (mut purged, mut checked) = (None::<Instant>, None::<Instant>);
+        let (mut purged, mut checked) = (None::<(Instant, u64)>, None::<Instant>);
         let mut fallback = zk_store::Fallback::default();
         loop {
+            let tree_bytes = self.shared.snapshot_bytes().unwrap_or(u64::MAX);
+            let is_purge_due = purged.is_none_or(|(at, bytes_then)| {
+                at.elapsed() >= PURGE_PAUSE || tree_bytes < bytes_then - bytes_then / SHRINK_SHARE
+            });
             if !self.report().wants_purge() {
                 purged = None;
-            } else if purged.is_none_or(|at| at.elapsed() >= PURGE_PAUSE) {
-                purged = Some(Instant::now());
+            } else if is_purge_due {
+                purged = Some((Instant::now(), tree_bytes));
                 self.storage.send(Message::MakeRoom);
             }
             let interval = self.config.self_check_interval;

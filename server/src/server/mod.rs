@@ -371,11 +371,11 @@ impl Server {
         let connections = connections(&config);
         let (distributed, runtime) = (config.ensemble.is_some(), member_thread(&config)?);
         let ((driver, receiver), the_loop) = (Handle::new(), own_thread::start("core", "links")?);
-        let (disk, memory, status) = (config.storage.clone(), config.peer.memory, storage_status.clone());
+        let (disk, status) = (config.storage.clone(), storage_status.clone());
         let (storage, storage_handle) = Storage::new(
             disk,
             config.live.clone(),
-            memory,
+            shared.clone(),
             driver.clone(),
             metrics.clone(),
             record.clone(),

@@ -183,9 +183,10 @@ impl<D: Disk> Store<D> {
         })
     }
 
-    /// As [`Self::begin_purge`], on a volume where the next snapshot fits only if `log_bytes` of logs go.
+    /// As [`Self::begin_purge`], on a volume where the next snapshots fit only if `bytes` of old files go. `has_logs` says that the logs
+    /// are on that volume too.
     ///
-    /// Old logs go only after a new snapshot, so that would be a deadlock. If it frees enough, this purge therefore gives up the oldest
+    /// Old files go only after a new snapshot, so that would be a deadlock. If it frees enough, this purge therefore gives up the oldest
     /// snapshot before its successor is written. Two verified ones stay, so that one may still turn out damaged.
     ///
     /// # Errors
@@ -193,24 +194,21 @@ impl<D: Disk> Store<D> {
     pub fn begin_purge_for_snapshot(
         &self,
         retain: usize,
-        log_bytes: u64,
+        bytes: u64,
+        has_logs: bool,
     ) -> Result<PurgeCheck<D>, StoreError> {
         let check = self.begin_purge(retain)?;
         let count = check.candidates.len();
         // With more snapshots, the usual purge has something to remove.
-        if log_bytes == 0 || !(MIN_RETAIN..=check.retain).contains(&count) {
+        if bytes == 0 || !(MIN_RETAIN..=check.retain).contains(&count) {
             return Ok(check);
         }
 
-        let (oldest_kept, _) = &check.candidates[count - 2];
+        let ((oldest_kept, _), (oldest, _)) = (&check.candidates[count - 2], &check.candidates[count - 1]);
         let logs = files::list_logs(&self.disk, &self.layout)?;
-        let older_logs = chain::unneeded_after(&logs, oldest_kept.zxid);
-        let freed = older_logs.iter().map(|log| length(&self.disk, &log.path)).sum::<Result<u64, _>>()?;
-
-        // The next purge needs one more snapshot then. It gets the room of the oldest, which may be smaller.
-        let size_of = |index: usize| length(&self.disk, &check.candidates[index].0.path);
-        let growth = size_of(0)?.saturating_sub(size_of(count - 1)?);
-        if freed < log_bytes.saturating_add(growth) {
+        let older_logs = if has_logs { chain::unneeded_after(&logs, oldest_kept.zxid) } else { &[] };
+        let lengths = older_logs.iter().chain([oldest]).map(|file| length(&self.disk, &file.path));
+        if lengths.sum::<Result<u64, _>>()? < bytes {
             return Ok(check);
         }
         Ok(PurgeCheck { retain: count - 1, reads: count - 1, ..check })

@@ -3,6 +3,7 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::Duration;
 
 use zk_jute::OpCode;
 
@@ -471,10 +472,74 @@ fn overwrites_leave_the_last_space_to_deletes() {
     let refusal = (0..100).find_map(|_| client.set("/1", &vec![2; 500_000]).err()).expect("a refusal");
     assert_eq!(refusal.to_string(), "error -1");
     client.set("/0", b"").expect("a write without data goes on");
-    for n in 0..10 {
-        let delete = zk_jute::request::Request::Delete { path: format!("/{n}").into(), version: -1 };
-        client.call(OpCode::Delete, &delete).expect("delete");
-    }
+    (0..10).for_each(|n| delete(&mut client, format!("/{n}")));
     eventually("the guard ends", || client.create("/new", b"data").is_ok());
     assert!(!member.log().contains("no space left"), "{}", member.log());
+}
+
+/// Creates nodes of 200 kB until one is refused, and returns their number. The pace leaves the members time to measure their disks.
+fn create_until_refused(client: &mut Client) -> usize {
+    let refused = (0..2000).find_map(|index| {
+        std::thread::sleep(Duration::from_millis(20));
+        client
+            .create(&format!("/n{index}"), &vec![b'z'; 200_000])
+            .err()
+            .map(|error| (index, error.to_string()))
+    });
+    let (count, refusal) = refused.expect("a refusal");
+    assert_eq!(refusal, "error -1");
+    count
+}
+
+fn delete(client: &mut Client, path: String) {
+    let delete = zk_jute::request::Request::Delete { path: path.into(), version: -1 };
+    client.call(OpCode::Delete, &delete).expect("delete");
+}
+
+/// Fault: a leader with a larger volume filled those of its followers to the last byte. Then no member served, not even deletes.
+#[test]
+fn a_leader_refuses_the_data_for_which_no_quorum_has_room() {
+    for is_one_down in [false, true] {
+        let dir = tempfile::tempdir().expect("directory");
+        let member_dir = |id: usize| dir.path().join(id.to_string());
+        let disks: Vec<_> = (1..=3).map(|id| SmallDisk::mount(&member_dir(id).join("data"), 60)).collect();
+        let mut ensemble = Ensemble::new(3, member_dir, "");
+        ensemble.start();
+        let leader = ensemble.leader();
+        let [full, other] = ensemble.others(leader)[..] else { panic!("two followers") };
+        disks[leader].grow(400);
+        if is_one_down {
+            assert_eq!(ensemble.members[other].terminate(), Some(0));
+        }
+
+        let mut client = ensemble.members[leader].client();
+        let count = create_until_refused(&mut client);
+        let says_full =
+            || ensemble.members[leader].server_status().map(|status| status["quorum_disk_full"] == true);
+        eventually("the leader names the cause", || says_full() == Some(true));
+        delete(&mut client, format!("/n{}", count - 1));
+        assert_all(&mut ensemble.members[full].client(), "n", count - 1);
+
+        disks[full].grow(400);
+        write_with_headroom(&mut client, "after", 10);
+        assert_eq!(says_full(), Some(false), "one follower with room is enough");
+        assert!(!ensemble.members[full].log().contains("no space left"));
+    }
+}
+
+/// Fault: the member reckoned with the size of its last snapshot, found no room for another, and refused writes for good.
+#[test]
+fn writes_return_when_most_of_the_data_that_filled_the_volume_is_deleted() {
+    let dir = tempfile::tempdir().expect("directory");
+    let _disk = SmallDisk::mount(&dir.path().join("data"), 100);
+    let mut member = Member::new(dir.path(), "");
+    let mut client = member.start();
+    let count = create_until_refused(&mut client);
+
+    let kept = count / 10;
+    (kept..count).for_each(|index| delete(&mut client, format!("/n{index}")));
+    eventually("a large write fits again", || client.create("/large", &vec![b'z'; 900_000]).is_ok());
+
+    member.kill();
+    assert_all(&mut member.start(), "n", kept);
 }

@@ -12,7 +12,7 @@ use prometheus_client::metrics::MetricType;
 use zk_crd::{
     BackupStatus, ConditionExt as _, MemberState, MemberStatus, RESTORING, ZkEnsemble, ZkEnsembleStatus,
 };
-use zk_plan::{DiskState, MemberId, Phase, ServerStatus};
+use zk_plan::{MemberId, Phase, ServerStatus};
 
 use super::labels::{Labels, Name};
 
@@ -298,7 +298,7 @@ fn refusals(known: &EnsembleSeries) -> Samples {
     let leaders = || known.server_status.values().filter(|server_status| server_status.leads());
     let all = [
         ("memory", leaders().any(|server_status| server_status.memory.full)),
-        ("disk", leaders().any(|server_status| server_status.disk() == DiskState::Critical)),
+        ("disk", leaders().any(|server_status| server_status.refuses_for_full_disk())),
     ];
     all.map(|(resource, full)| (vec![("resource", resource.to_owned())], f64::from(full))).into()
 }

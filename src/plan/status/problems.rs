@@ -117,15 +117,15 @@ fn deleted_pvcs(context: &ReconcileContext<'_>) -> Option<Finding> {
     Some(Finding::new(Reason::ClaimDeleted, message).with_detail(detail))
 }
 
-/// One problem for all disks that are full or nearly so. Only the leader's disk decides whether writes are refused.
+/// One problem for all disks that are full or nearly so. The leader says whether it refuses writes for them.
 fn full_disks(context: &ReconcileContext<'_>) -> Option<Finding> {
     let short: Vec<&MemberView<'_>> = context.view.all().filter(|member| member.is_short_of_disk()).collect();
     let pods = context.pods(short.iter().map(|member| member.id));
-    let refuses_data = context.view.leader().is_some_and(|leader| leader.leads_with_full_disk());
+    let refuses_data = context.view.leader().is_some_and(|leader| leader.refuses_for_full_disk());
 
     let message = match (refuses_data, short.len()) {
         (_, 0) => return None,
-        (true, 1) => format!("The disk of {pods} is full, so it refuses new data"),
+        (true, 1) => format!("The disk of {pods} is full, so the leader refuses new data"),
         (true, _) => format!("The disks of {pods} are full, so the leader refuses new data"),
         (false, 1) => format!("The disk of {pods} is nearly full"),
         (false, _) => format!("The disks of {pods} are nearly full"),

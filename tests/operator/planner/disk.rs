@@ -198,10 +198,16 @@ fn a_leader_about_to_run_out_of_disk_hands_over_to_one_that_has_free_space() {
 }
 
 #[test]
-fn only_the_full_disk_of_the_leader_is_reported_as_a_refusal() {
+fn only_a_full_disk_that_writes_need_is_reported_as_a_refusal() {
     let mut fake = Fake::settled(ensemble(3, 0));
-    (2..=3).for_each(|id| fake.member(id).store.disk_critical = true);
+    fake.member(2).store.disk_critical = true;
     assert_eq!(storage(&mut fake).0, "DiskPressure");
+    fake.member(3).store.disk_critical = true;
+    let (reason, message) = storage(&mut fake);
+    assert!(
+        reason == "DiskFull" && message.starts_with("The disks of zoo-2 and zoo-3 are full"),
+        "{message}"
+    );
     fake.member(1).store.disk_critical = true;
     let expected = "The disks of zoo-1, zoo-2 and zoo-3 are full, so the leader refuses new data. Delete znodes, or raise the size of the volumes";
     assert_eq!(storage(&mut fake), ("DiskFull".to_owned(), expected.to_owned()));

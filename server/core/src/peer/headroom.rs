@@ -3,11 +3,9 @@
 //! The member takes snapshots so that a purge can remove logs. If its appends outrun the snapshots, they are
 //! held in memory until a snapshot has freed space: see `zab/member/space.rs`. The adapter measures the free space.
 //!
-//! A leader with hardly any free space (`DiskHeadroom::Critical`) hands over to a follower. It does not know whether that one has
-//! more, because a Java follower could not tell it. As long as such a member leads, it refuses writes that add data. Writes that
+//! A leader with hardly any free space (`DiskHeadroom::Critical`) hands over to a follower that has not reported the same. As long
+//! as such a member leads, or each quorum needs one (`zab/write_space.rs`), the leader refuses writes that add data. Writes that
 //! replace data go on until half of the critical space is left. The rest is for deletes and sessions.
-
-use std::sync::atomic::Ordering;
 
 use super::handover_pause::HandoverPause;
 use super::{CtxParts, Peer, RoleState};
@@ -20,7 +18,7 @@ impl Peer {
     /// The adapter has measured the free space.
     pub(super) fn headroom_changed(&mut self, parts: &mut CtxParts<'_>, headroom: DiskHeadroom) {
         self.member.headroom = headroom;
-        self.member.shared.disk_full.store(headroom == DiskHeadroom::Critical, Ordering::Relaxed);
+        self.member.publish_disk_full();
         if headroom != DiskHeadroom::Critical {
             // The disk has room again, so the next shortage leads to a handover at once.
             self.handover_pause = HandoverPause::default();
@@ -35,6 +33,7 @@ impl Peer {
     pub(super) fn space_measured(&mut self, parts: &mut CtxParts<'_>, space: &DiskSpace) {
         self.member.space_measured(space);
         if self.serves() == Some(true) {
+            self.member.shared.set_snapshot_bytes(self.member.snapshot_bytes());
             parts.ctx(&mut self.member).snapshot_if_due();
         }
         // Old files can go only after another snapshot, and that needs a new transaction. A tick makes one. A leader ticks often
@@ -92,8 +91,8 @@ impl Peer {
         let now = parts.now.mono;
         let mut ctx = parts.ctx(&mut self.member);
         let RoleState::Leading(leader) = &mut self.role else { return };
-        // Only an established leader hands over. It pauses ever longer between two handovers: if all disks are full, the
-        // leadership must not change all the time.
+        // Only an established leader hands over. It pauses ever longer between two handovers, because a Java follower does not
+        // report a full disk, and the leadership must not change all the time.
         if leader.phase != LeaderPhase::Broadcast
             || leader.is_resigning()
             || !self.handover_pause.is_over(now)
@@ -103,6 +102,9 @@ impl Peer {
         // This fails if no other voter is synced. The next input tries again.
         // `None` leaves the choice of the successor to the leader.
         let Ok(successor) = leader.successor(&ctx, None) else { return };
+        if ctx.member.follower_space.is_full(successor) {
+            return;
+        }
         let flow = leader.resign(&mut ctx, Some(successor));
         self.handover_pause.begin(now);
         self.conclude(parts, flow);

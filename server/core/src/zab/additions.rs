@@ -25,6 +25,10 @@ use crate::tree::Fingerprint;
 /// any. That is the total, and not what is still free.
 pub(super) const HEADROOM: NumberAddition<usize> = NumberAddition::named("memory");
 pub(super) const HEADROOM_WITHOUT_WATCHES: NumberAddition<usize> = NumberAddition::named("memory-idle");
+/// FOLLOWERINFO and PING of a learner whose disk runs short: the bytes of data that its log still takes.
+pub(super) const DISK_FOR_DATA: NumberAddition<u64> = NumberAddition::named("disk");
+/// FOLLOWERINFO and PING of a learner: its free space is below `disk.criticalBytes`.
+pub(super) const DISK_FULL: FlagAddition = FlagAddition("disk-full");
 /// FOLLOWERINFO: the learner has the extensions of ClickHouse Keeper.
 pub(super) const HAS_EXTENSIONS: FlagAddition = FlagAddition("keeper");
 /// LEADERINFO and PING of a leader: who has those extensions. 0: the leader lacks them. 1: the leader has them, and another voter
@@ -373,6 +377,7 @@ mod tests {
                 "holds=1 pieces=1 proposed=5 heartbeats=6",
             ),
             (REQUIRES_MORE.add_if(PING, true), "owes-more=1"),
+            (DISK_FULL.add_if(DISK_FOR_DATA.add(PING, 7), true), "disk=7 disk-full=1"),
             (
                 EXPIRED.add(LEASE_AFTER.add(ON_HEARTBEAT_LINK.add_if(PING, true), Zxid(7)), 8),
                 "beside=1 lease-after=7 expired=8",

@@ -32,6 +32,7 @@ pub(crate) mod primary;
 mod snapshot_policy;
 pub(crate) mod standalone;
 mod sync_plan;
+mod write_space;
 
 pub use heartbeat::{belongs_on_heartbeat_link, opens_heartbeat_link, repeated_ping};
 pub use packets::{is_forwarded_sync, without_payload};

@@ -28,7 +28,7 @@ use super::member::{Ctx, Epochs, MemberState, RoleEnd};
 use super::open_closes::OpenCloses;
 use crate::config::{EpochSpan, Membership};
 use crate::effect::{ClientMessage, Effect, Observation, PersistOp};
-use crate::input::{ClientCommand, ClientRequest, ConnId, DiskHeadroom, LinkId};
+use crate::input::{ClientCommand, ClientRequest, ConnId, LinkId};
 use crate::job::{Job, JobId, JobTask, Preparation, PreparedTxn};
 use crate::mutants::mutant;
 use crate::pipeline::containers::{ContainerManager, delete_request};
@@ -178,13 +178,12 @@ impl Primary {
 
     /// Tells [`Prep`] how much memory and disk space the next transaction may use, and returns its zxid.
     fn begin_transaction(&mut self, ctx: &Ctx<'_>) -> Result<Zxid, RoleEnd> {
-        // The data must fit into the memory of the smallest voter. With little disk space, a write may carry only as many bytes
-        // as the log still has room for, even if it replaces as many.
-        let disk = ctx.member.headroom;
+        // The data must fit into the memory of the smallest voter.
+        let space = ctx.member.write_space();
         self.prep.guard.headroom = WriteHeadroom {
             data_max: ctx.member.memory.headroom_of_all(),
-            disk_full: disk == DiskHeadroom::Critical,
-            carried_max: if disk == DiskHeadroom::Enough { u64::MAX } else { ctx.member.space_for_data },
+            disk_full: space.is_full,
+            carried_max: space.for_data,
         };
 
         self.next_zxid(ctx)

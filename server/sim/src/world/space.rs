@@ -20,10 +20,11 @@ impl World {
         let disk = self.node(id).disk.clone();
         let before = measure(&disk, total);
         let Some(process) = &mut self.node_mut(id).proc else { return };
+        let in_way = before.bytes_in_way_of_snapshots(process.shared.snapshot_bytes());
         let store = &mut process.storage.store;
         if before.wants_purge()
             && let Ok(plan) = store
-                .begin_purge_for_snapshot(MIN_RETAIN, before.logs_in_way_of_snapshot())
+                .begin_purge_for_snapshot(MIN_RETAIN, in_way, before.is_one_volume())
                 .and_then(|check| check.verify())
         {
             let purged = store.finish_purge_until(plan, &|| measure(&disk, total).relieves(&before));

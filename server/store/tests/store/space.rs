@@ -113,18 +113,21 @@ fn a_purge_for_an_installation_keeps_the_newest_intact_snapshot_with_its_logs() 
 
 /// Fault: the old logs could go only after a snapshot, for which they left no room.
 #[test]
-fn a_purge_gives_up_the_third_snapshot_only_if_its_logs_make_room_for_the_next() {
+fn a_purge_gives_up_the_third_snapshot_only_if_that_makes_room_for_the_next() {
     let (disk, mut store) = with_three_snapshots();
-    let mut purge = |log_bytes| {
-        let plan = store.begin_purge_for_snapshot(3, log_bytes).expect("purge").verify().expect("verified");
+    let beyond_oldest = read(&disk, "snapshot.100000001").len() as u64 + 1;
+    let mut purge = |bytes, has_logs| {
+        let check = store.begin_purge_for_snapshot(3, bytes, has_logs).expect("purge");
+        let plan = check.verify().expect("verified");
         let removed = store.finish_purge(plan).expect("purged");
         removed.iter().filter_map(|path| Some(path.file_name()?.to_str()?.to_owned())).collect::<Vec<_>>()
     };
 
-    assert!(purge(0).is_empty(), "the snapshot fits");
-    assert!(purge(1 << 40).is_empty(), "it would not fit afterwards");
-    assert_eq!(purge(1), ["snapshot.100000001", "log.100000001"]);
-    assert!(purge(1).is_empty(), "two snapshots stay");
+    assert!(purge(0, true).is_empty(), "the snapshot fits");
+    assert!(purge(1 << 40, true).is_empty(), "it would not fit afterwards");
+    assert!(purge(beyond_oldest, false).is_empty(), "the logs free another volume");
+    assert_eq!(purge(beyond_oldest, true), ["snapshot.100000001", "log.100000001"]);
+    assert!(purge(1, true).is_empty(), "two snapshots stay");
 
     write(&disk, "snapshot.100000005", b"damaged");
     let found = Store::open(disk, config()).recover(TreeSnapshot::default).expect("the history is whole");

@@ -80,8 +80,14 @@ impl Fake {
         }
     }
 
-    /// Puts the member's last measurement into its server status.
+    /// Puts the member's last measurement into its server status, and what a leader has heard of its followers' disks.
     pub(super) fn tell_disk(&self, id: MemberId, server_status: &mut ServerStatus) {
+        let followers = server_status.synced_voters.iter().filter(|voter| **voter != id);
+        let full = followers.filter(|voter| self.members[*voter].store.disk_critical).count();
+        let is_quorum = |count: usize| 2 * count > server_status.voters.len();
+        let synced = server_status.synced_voters.len();
+        server_status.quorum_disk_full = is_quorum(synced) && !is_quorum(synced - full);
+
         let Some(size) = self.disks.measured.get(&id).filter(|_| self.disks.stored > 0) else { return };
         (server_status.disk_total_bytes, server_status.disk_free_bytes) =
             (*size, size.saturating_sub(self.disks.stored));

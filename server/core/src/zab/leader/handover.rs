@@ -74,8 +74,8 @@ impl Leader {
         Ok(wanted)
     }
 
-    /// The serving followers that can win an election, the best first. Those that keep up come before those that are slow or
-    /// late. Then the longer log decides, and then the higher id.
+    /// The serving followers that can win an election, the best first. Those with a full disk come last. Those that keep up come
+    /// before those that are slow or late. Then the longer log decides, and then the higher id.
     fn possible_successors(&self, ctx: &Ctx<'_>) -> Vec<&LearnerHandler> {
         // No member elects a voter with the weight 0 of a hierarchical quorum. A member without a vote has that weight too.
         let mut candidates: Vec<&LearnerHandler> = self
@@ -85,7 +85,8 @@ impl Leader {
 
         candidates.sort_by_key(|handler| {
             let keeps_up = !handler.answers.slow && !is_late(ctx, handler);
-            Reverse((keeps_up, handler.acked, handler.sid))
+            let has_space = !ctx.member.follower_space.is_full(handler.sid);
+            Reverse((has_space, keeps_up, handler.acked, handler.sid))
         });
         candidates
     }

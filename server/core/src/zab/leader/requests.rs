@@ -97,10 +97,11 @@ impl Leader {
         let Some(handler) = self.handlers.get_mut(&link) else { return Ok(()) };
         handler.last_heard = ctx.now.mono;
         if packet.kind == PacketType::Ping && handler.is_synced() {
-            // The PING says how large a tree the learner can hold, and up to which zxid its tree has fit the leader's digests. It
-            // also has the learner's clock for its leases, which use `real_now()` because that goes on while this process is
-            // paused.
+            // The PING says how much data the learner's memory and disk take, and up to which zxid its tree has fit the leader's
+            // digests. It also has the learner's clock for its leases, which use `real_now()` because that goes on while this
+            // process is paused.
             ctx.member.heard_of_memory(handler.sid, packet);
+            ctx.member.heard_of_space(handler.sid, packet);
             handler.secret = ctx.heard_of_secret(packet);
             handler.fits_until = FITS_UNTIL.read(packet);
             handler.answers.heard(packet, ctx.member.clock.real_now());
@@ -143,6 +144,8 @@ impl Leader {
         if let Some(older) = self.link_of(sid) {
             self.drop_learner(ctx, older, "connected again. If that repeats, two servers have this id");
         }
+        // This comes after the end of the earlier link, with which the leader forgets the learner's disk.
+        ctx.member.heard_of_space(sid, packet);
 
         // The flags say what the learner can do beyond upstream. The fields of `LearnerHandler` explain each.
         let is_follower = packet.kind == PacketType::FollowerInfo;

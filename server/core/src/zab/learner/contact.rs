@@ -121,10 +121,11 @@ impl Learner {
         let touched = self.sessions.drain();
         let mut ping = with_data(PacketType::Ping, ctx.member.journal.appended(), encode_ping(&touched));
 
-        // The leader limits the data to what each voter's memory holds. It also learns up to which zxid this member's tree has
-        // fit its digests, which is its evidence against a learner with another tree.
+        // The leader limits the data to what each voter's memory holds, and the disks of a quorum. It also learns up to which zxid
+        // this member's tree has fit its digests, which is its evidence against a learner with another tree.
         ctx.member.count_memory();
         ping = ctx.member.memory.reporting(ping);
+        ping = ctx.member.reporting_space(ping);
         ping = FITS_UNTIL.add_some(ping, self.comparison.fits_until(ctx));
         ping = ctx.reporting_secret(ping, secret_reports(self.observer_handlers()));
         if let Some(heartbeat) = self.contact.heartbeat {

@@ -359,8 +359,9 @@ impl Learner {
         let epoch = ctx.member.epochs().accepted.max(self.epoch_floor);
         let mut packet = with_data(kind, Zxid::new(epoch, 0), data);
 
-        // The learner says how large a tree it can hold, and whether it has the ClickHouse Keeper extensions.
+        // The learner says how much data its memory and its disk take, and whether it has the ClickHouse Keeper extensions.
         packet = ctx.member.memory.reporting(packet);
+        packet = ctx.member.reporting_space(packet);
         packet = ctx.member.offering_extensions(packet);
         packet = ctx.offering_secret(packet);
         packet = TAKES_LEASES.add_if(packet, true);

@@ -38,9 +38,11 @@ impl MemberState {
         self.memory.heard(from, packet, &self.quorum);
     }
 
-    /// A learner without a link has no clients, so its capacity is that without watches. A voter still limits the data.
+    /// A learner without a link has no clients, so its capacity is that without watches. A voter still limits the data by its
+    /// memory, but its disk is part of no quorum.
     pub(crate) fn lost_learner(&mut self, learner: ServerId) {
         self.memory.lost(learner, &self.quorum);
+        self.set_space_of(learner, None);
     }
 
     /// True if the tree may change. Each change makes a snapshot that is being written keep one more old node in memory.

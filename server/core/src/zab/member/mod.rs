@@ -40,6 +40,7 @@ use super::journal::{Journal, WindowLimit};
 use super::memory::MemoryUse;
 use super::pending_audit::PendingAuditEntries;
 use super::snapshot_policy::{LogWritten, SnapshotPolicy};
+use super::write_space::FollowerSpace;
 use crate::Shared;
 use crate::admin_actions::Marker;
 use crate::config::{Configurations, Membership, PeerConfig, QuorumVerifier};
@@ -141,6 +142,8 @@ pub(crate) struct MemberState {
     /// The bytes of data that writes may still put into the log: the last measurement of the disk, less the transactions that it
     /// did not see. While the disk is short of space, a leader refuses a write that carries more.
     pub space_for_data: u64,
+    /// While it leads: what the disks of its followers still take.
+    pub follower_space: FollowerSpace,
     pub memory: MemoryUse,
     /// Set if a resync has quarantined the data, in this process or before the last start.
     pub resync: Option<Resync>,
@@ -207,6 +210,7 @@ impl MemberState {
             lineage_tracker: LineageTracker::default(),
             headroom: DiskHeadroom::Enough,
             space_for_data: u64::MAX,
+            follower_space: FollowerSpace::default(),
             memory: MemoryUse::new(config.memory),
             resync: None,
             committed_before: Zxid::ZERO,

@@ -7,13 +7,17 @@
 //!
 //! The budget follows the free space. `log_max` is the most bytes that the log should have after the newest complete snapshot.
 
-use zk_jute::Zxid;
+use std::sync::atomic::Ordering;
+
+use zk_jute::quorum::QuorumPacket;
+use zk_jute::{ServerId, Zxid};
 
 use super::{Ctx, MemberState, STORED_NODE};
 use crate::effect::PersistOp;
 use crate::mutants::{mutant, mutate};
-use crate::space::DiskSpace;
+use crate::space::{DiskHeadroom, DiskSpace};
 use crate::time::Instant;
+use crate::zab::write_space::WriteSpace;
 
 impl MemberState {
     /// The volumes were measured.
@@ -24,8 +28,49 @@ impl MemberState {
         self.space_for_data = space.for_data().saturating_sub(self.journal.unlogged_bytes() as u64);
     }
 
+    /// What this member's disk still takes. With little space, a write may carry only as many bytes as the log has room for.
+    fn own_space(&self) -> WriteSpace {
+        match self.headroom {
+            DiskHeadroom::Enough => WriteSpace::AMPLE,
+            headroom => {
+                WriteSpace { is_full: headroom == DiskHeadroom::Critical, for_data: self.space_for_data }
+            }
+        }
+    }
+
+    /// What the member that orders the writes may admit: what fits on its own disk, and on those of a quorum.
+    pub(crate) fn write_space(&self) -> WriteSpace {
+        self.own_space().and(self.follower_space.of_quorum())
+    }
+
+    /// Adds the space on this member's disk to a packet for its leader.
+    pub(crate) fn reporting_space(&self, packet: QuorumPacket) -> QuorumPacket {
+        // While snapshots fit, they free space between two reports, and appends wait for them. The leader would refuse writes in vain.
+        let frees_space = self.headroom == DiskHeadroom::Low && self.snapshots.fits();
+        if frees_space { packet } else { self.own_space().add_to(packet) }
+    }
+
+    /// Reads the space on a learner's disk from its FOLLOWERINFO or PING.
+    pub(crate) fn heard_of_space(&mut self, from: ServerId, packet: &QuorumPacket) {
+        // The report may not have seen the proposals that are under way.
+        let mut space = WriteSpace::read(packet);
+        space.for_data = space.for_data.saturating_sub(self.journal.unapplied_bytes() as u64);
+        self.set_space_of(from, Some(space));
+    }
+
+    /// `None` for a learner that has lost its link.
+    pub(super) fn set_space_of(&mut self, learner: ServerId, space: Option<WriteSpace>) {
+        self.follower_space.update(learner, space, self.my_id(), &self.quorum);
+        self.publish_disk_full();
+    }
+
+    /// Tells the connections whether a full disk is the reason for refusals. They then slow down clients that retry.
+    pub(crate) fn publish_disk_full(&self) {
+        self.shared.disk_full.store(self.write_space().is_full, Ordering::Relaxed);
+    }
+
     /// An estimate of a snapshot of the tree, without compression.
-    pub(super) fn snapshot_bytes(&self) -> u64 {
+    pub(crate) fn snapshot_bytes(&self) -> u64 {
         let tree = self.applied_tree();
         tree.approximate_data_size() + (tree.node_count() * STORED_NODE) as u64
     }
@@ -108,6 +153,7 @@ impl Ctx<'_> {
     /// Hands the newest transaction of the journal to the disk, or holds it until a snapshot has freed space.
     pub(super) fn append_or_hold(&mut self, zxid: Zxid, bytes: bytes::Bytes) {
         self.member.space_for_data = self.member.space_for_data.saturating_sub(bytes.len() as u64);
+        self.member.follower_space.count(bytes.len() as u64);
         let committed = self.member.journal.committed();
         // The log must stay in order, so an append never passes a held one.
         if self.member.io.held_since().is_none() && self.member.log_may_grow(bytes.len()) {
