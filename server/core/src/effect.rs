@@ -325,6 +325,10 @@ pub enum Observation {
     },
     /// Only with [`crate::config::Rules::audit`].
     Audited(Box<AuditReport>),
+    /// The leader has begun or ended to refuse writes that add data, because each quorum needs a follower with a full disk.
+    QuorumDiskGuard {
+        full: bool,
+    },
     /// The guard for memory has begun or ended to refuse writes that add data. The figures are counted bytes.
     MemoryGuard {
         full: bool,

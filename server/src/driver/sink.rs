@@ -370,6 +370,10 @@ impl DriverSink {
                     "members changed"
                 );
             }
+            Observation::QuorumDiskGuard { full: true } => error!(
+                "too few followers have free disk space: refusing writes that add data. Delete znodes, grow their volumes, or start missing voters"
+            ),
+            Observation::QuorumDiskGuard { full: false } => info!("a quorum has free disk space again"),
             Observation::MemoryGuard { full: true, data, data_max, tightest, watches } => error!(
                 data_bytes = data,
                 data_max_bytes = data_max,

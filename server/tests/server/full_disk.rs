@@ -518,6 +518,9 @@ fn a_leader_refuses_the_data_for_which_no_quorum_has_room() {
             || ensemble.members[leader].server_status().map(|status| status["quorum_disk_full"] == true);
         eventually("the leader names the cause", || says_full() == Some(true));
         delete(&mut client, format!("/n{}", count - 1));
+        eventually("it logs it", || {
+            ensemble.members[leader].log().contains("too few followers have free disk space")
+        });
         assert_all(&mut ensemble.members[full].client(), "n", count - 1);
 
         disks[full].grow(400);
@@ -542,4 +545,58 @@ fn writes_return_when_most_of_the_data_that_filled_the_volume_is_deleted() {
 
     member.kill();
     assert_all(&mut member.start(), "n", kept);
+}
+
+/// Fault: two full members passed the lead on to a Java member, which judges no disk and filled theirs.
+#[test]
+fn a_leader_with_a_full_disk_stays_if_writes_need_that_disk() {
+    let dir = tempfile::tempdir().expect("directory");
+    let member_dir = |id: usize| dir.path().join(id.to_string());
+    let disks: Vec<_> = (1..=3).map(|id| SmallDisk::mount(&member_dir(id).join("data"), 100)).collect();
+    let mut ensemble = Ensemble::new(3, member_dir, "");
+    ensemble.start();
+    let leader = ensemble.leader();
+
+    for index in [ensemble.others(leader)[0], leader] {
+        let ballast = vec![1; disks[index].free_bytes() as usize - (2 << 20)];
+        std::fs::write(disks[index].dir.join("ballast"), ballast).expect("ballast");
+        eventually("the guard acts", || ensemble.members[index].log().contains("below disk.criticalBytes"));
+        // The leader learns of it with the next heartbeat, and a handover would begin at once.
+        std::thread::sleep(Duration::from_secs(2));
+    }
+
+    let refusal = ensemble.members[leader].client().create("/new", b"data").expect_err("a refusal");
+    assert_eq!(refusal.to_string(), "error -1");
+    assert!(!ensemble.members[leader].log().contains("resigned"));
+}
+
+/// Fault: the follower was offered the same DIFF again and again, and kept the snapshots of data that no longer existed.
+#[test]
+fn a_follower_that_has_filled_its_volume_returns_when_the_data_is_deleted() {
+    let dir = tempfile::tempdir().expect("directory");
+    let member_dir = |id: usize| dir.path().join(id.to_string());
+    let disks: Vec<_> = (1..=3).map(|id| SmallDisk::mount(&member_dir(id).join("data"), 60)).collect();
+    let mut ensemble = Ensemble::new(3, member_dir, "");
+    ensemble.start();
+    let leader = ensemble.leader();
+    let [small, other] = ensemble.others(leader)[..] else { panic!("two followers") };
+    [leader, other].into_iter().for_each(|index| disks[index].grow(400));
+
+    let mut client = ensemble.members[leader].client();
+    let mut count = 0;
+    let mut create = || {
+        client.create(&format!("/n{count}"), &vec![b'z'; 200_000]).expect("the others have room");
+        count += 1;
+    };
+    eventually("the follower has no space", || {
+        (0..3).for_each(|_| create());
+        ensemble.members[small].log().contains("no space left")
+    });
+    (0..5).for_each(|_| create());
+
+    (1..count).for_each(|index| delete(&mut client, format!("/n{index}")));
+    eventually("it is back with room", || {
+        is_synced(&ensemble.members[small]) && disks[small].free_bytes() > 30 << 20
+    });
+    assert_all(&mut ensemble.members[small].client(), "n", 1);
 }

@@ -3,7 +3,7 @@
 //! The member takes snapshots so that a purge can remove logs. If its appends outrun the snapshots, they are
 //! held in memory until a snapshot has freed space: see `zab/member/space.rs`. The adapter measures the free space.
 //!
-//! A leader with hardly any free space (`DiskHeadroom::Critical`) hands over to a follower that has not reported the same. As long
+//! A leader with hardly any free space (`DiskHeadroom::Critical`) hands over if the followers with more are a quorum. As long
 //! as such a member leads, or each quorum needs one (`zab/write_space.rs`), the leader refuses writes that add data. Writes that
 //! replace data go on until half of the critical space is left. The rest is for deletes and sessions.
 
@@ -78,7 +78,7 @@ impl Peer {
         parts.ctx(&mut self.member).release_appends(serves || joins, reads_links);
     }
 
-    /// Hands over if this member leads, its disk is nearly full, and another member could lead. A member that stops, or whose
+    /// Hands over if this member leads, its disk is nearly full, and the others could go on without it. A member that stops, or whose
     /// ensemble changes its members, does not.
     pub(super) fn hand_over_if_full(&mut self, parts: &mut CtxParts<'_>) {
         // While the members change (`seen` is the proposed configuration), new voters may still need this leader's data.
@@ -99,12 +99,13 @@ impl Peer {
         {
             return;
         }
+        // If writes need this disk, no other leader could accept them. A Java successor would try, and fill it to the last byte.
+        if !ctx.member.follower_space.suffices_alone(ctx.member.quorum()) {
+            return;
+        }
         // This fails if no other voter is synced. The next input tries again.
         // `None` leaves the choice of the successor to the leader.
         let Ok(successor) = leader.successor(&ctx, None) else { return };
-        if ctx.member.follower_space.is_full(successor) {
-            return;
-        }
         let flow = leader.resign(&mut ctx, Some(successor));
         self.handover_pause.begin(now);
         self.conclude(parts, flow);

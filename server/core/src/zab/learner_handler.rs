@@ -469,8 +469,8 @@ impl LearnerHandler {
 
     fn plan(&self, ctx: &Ctx<'_>, committed: Zxid) -> SyncPlan {
         // A learner writes no snapshot while it synchronizes, so a DIFF must not fill its disk. One that is larger than both a
-        // snapshot and the most that a log should hold after one is replaced by SNAP.
-        if ctx.member.overfills_a_learner(self.last_logged, committed) {
+        // snapshot and what the learner's log should take is replaced by SNAP.
+        if ctx.member.overfills(self.sid, self.last_logged, committed) {
             return SyncPlan::Snap;
         }
         plan(&ctx.member.journal, self.last_logged, committed, self.parks_connections)

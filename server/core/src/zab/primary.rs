@@ -73,6 +73,8 @@ pub(crate) struct Primary {
     warned: bool,
     /// When a log line may say so again.
     next_warning: Instant,
+    /// True if the last log line about the disks of followers has said that they are full.
+    warned_of_disks: bool,
 }
 
 impl Primary {
@@ -125,6 +127,7 @@ impl Primary {
             last_zxid,
             span: config.epoch_span,
             warned: false,
+            warned_of_disks: false,
             next_warning: ctx.now.mono,
         }
     }
@@ -203,6 +206,7 @@ impl Primary {
 
         let shared = Arc::clone(&ctx.member.shared);
         self.report_memory(ctx, &shared.tree.read());
+        self.report_disks(ctx);
         if let Some(namespace) = self.prep.take_exceeded_quota() {
             ctx.observe(Observation::QuotaExceeded { namespace });
         }
@@ -295,6 +299,14 @@ impl Primary {
     /// True if writes that add data are refused because memory is full.
     pub(crate) fn is_memory_full(&self, member: &MemberState) -> bool {
         self.prep.is_memory_full(&member.shared.tree.read(), member.memory.headroom_of_all())
+    }
+
+    /// Logs that the disks of followers begin or cease to refuse writes that add data. Each member logs the state of its own disk.
+    fn report_disks(&mut self, ctx: &mut Ctx<'_>) {
+        let full = ctx.member.follower_space.of_quorum().is_full;
+        if std::mem::replace(&mut self.warned_of_disks, full) != full {
+            ctx.observe(Observation::QuorumDiskGuard { full });
+        }
     }
 
     /// Logs that the primary begins or ceases to refuse writes that add data because memory is full.

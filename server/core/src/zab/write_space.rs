@@ -104,12 +104,21 @@ impl FollowerSpace {
 
     /// What the disks of the best quorum take, besides the leader's own.
     pub(crate) const fn of_quorum(&self) -> WriteSpace {
-        let Limit { is_full, ends_at } = self.of_quorum;
-        WriteSpace { is_full, for_data: ends_at.saturating_sub(self.appended) }
+        self.left_of(self.of_quorum)
     }
 
-    pub(crate) fn is_full(&self, follower: ServerId) -> bool {
-        self.reported.get(&follower).is_some_and(|limit| limit.is_full)
+    /// What the disk of one learner takes. An observer counts as having ample space.
+    pub(crate) fn of(&self, learner: ServerId) -> WriteSpace {
+        self.reported.get(&learner).map_or(WriteSpace::AMPLE, |limit| self.left_of(*limit))
+    }
+
+    /// True if the followers whose disks are not full are a quorum without the leader.
+    pub(crate) fn suffices_alone(&self, quorum: &QuorumVerifier) -> bool {
+        quorum.is_quorum(self.reported.iter().filter(|(_, limit)| !limit.is_full).map(|(sid, _)| *sid))
+    }
+
+    const fn left_of(&self, limit: Limit) -> WriteSpace {
+        WriteSpace { is_full: limit.is_full, for_data: limit.ends_at.saturating_sub(self.appended) }
     }
 }
 
@@ -148,6 +157,9 @@ mod tests {
                 known.update(ServerId(learner), report, LEADER, &quorum);
                 disks.remove(&learner);
                 disks.extend(report.filter(|_| learner != OBSERVER).map(|space| (learner, space)));
+
+                let with_room = disks.values().filter(|disk| !disk.is_full).count();
+                assert_eq!(known.suffices_alone(&quorum), 2 * with_room > voters as usize, "{seed}");
 
                 for bytes in [1 + below(150), 1 + below(150)] {
                     let is_majority = |has_room: &dyn Fn(&WriteSpace) -> bool| {

@@ -241,6 +241,7 @@ impl World {
             | Observation::Audited(_)
             | Observation::QuotaExceeded { .. }
             | Observation::MemoryGuard { .. }
+            | Observation::QuorumDiskGuard { .. }
             | Observation::LogLine(_) => {}
         }
         self.transcribe(id, observation);
@@ -338,6 +339,7 @@ fn observation_line(observation: &Observation) -> String {
         Observation::Committed { zxid } => format!("committed {zxid}"),
         Observation::Acknowledged { by, zxid } => format!("{by} has {zxid}"),
         Observation::MemoryGuard { full, .. } => format!("memory is full: {full}"),
+        Observation::QuorumDiskGuard { full } => format!("the disks of a quorum are full: {full}"),
         Observation::Diverged(why) => format!("has diverged: {why}"),
         Observation::Receiving { .. } | Observation::Received => format!("{observation:?}"),
         Observation::LogLine(text) => text.to_string(),

@@ -49,7 +49,9 @@ fn obstacle(admin: &Admin, peer_status: &PeerStatus) -> Option<String> {
             format!("has failed to resync: {why}")
         }
         (PeerStatus { disk_slow: true, .. }, _) => "has a slow disk".to_owned(),
-        _ if admin.storage.headroom() == DiskHeadroom::Critical => "has a full disk".to_owned(),
+        _ if admin.storage.headroom() == DiskHeadroom::Critical => {
+            "has a full disk: grow its volume".to_owned()
+        }
         (PeerStatus { role: Role::Loading, .. }, _) => "reads its files".to_owned(),
         (PeerStatus { no_history: true, .. }, _) => "has no data yet".to_owned(),
         // Such a member looks as if it only lacked a quorum, until it has set its data aside.

@@ -85,7 +85,7 @@ impl Leader {
 
         candidates.sort_by_key(|handler| {
             let keeps_up = !handler.answers.slow && !is_late(ctx, handler);
-            let has_space = !ctx.member.follower_space.is_full(handler.sid);
+            let has_space = !ctx.member.follower_space.of(handler.sid).is_full;
             Reverse((has_space, keeps_up, handler.acked, handler.sid))
         });
         candidates

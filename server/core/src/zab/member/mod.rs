@@ -40,7 +40,7 @@ use super::journal::{Journal, WindowLimit};
 use super::memory::MemoryUse;
 use super::pending_audit::PendingAuditEntries;
 use super::snapshot_policy::{LogWritten, SnapshotPolicy};
-use super::write_space::FollowerSpace;
+use super::write_space::{FollowerSpace, WriteSpace};
 use crate::Shared;
 use crate::admin_actions::Marker;
 use crate::config::{Configurations, Membership, PeerConfig, QuorumVerifier};
@@ -360,7 +360,7 @@ impl Ctx<'_> {
     /// How many bytes of transactions a learner may get from the logs instead of a snapshot; 0 for none.
     pub(crate) fn log_sync_limit(&self) -> usize {
         let by_setting = (self.member.snapshot_bytes() as f64 * self.member.config.log_sync_factor) as u64;
-        by_setting.min(self.member.diff_bytes_max()) as usize
+        by_setting.min(self.member.diff_bytes_max(WriteSpace::AMPLE)) as usize
     }
 
     pub(crate) fn observe(&mut self, observation: Observation) {

@@ -76,16 +76,16 @@ impl MemberState {
     }
 
     /// The most bytes of transactions that a DIFF should have, from memory or from the logs. A learner writes no snapshot during a
-    /// synchronization, and its volume is taken to be like this member's.
-    pub(super) fn diff_bytes_max(&self) -> u64 {
+    /// synchronization. Its volume is taken to be like this member's, unless it has reported less `space`.
+    pub(super) fn diff_bytes_max(&self, space: WriteSpace) -> u64 {
         // A snapshot in place of the DIFF helps only if it is smaller.
-        self.snapshots.log_max().max(self.snapshot_bytes())
+        self.snapshots.log_max().min(space.for_data).max(self.snapshot_bytes())
     }
 
-    /// True if the transactions in memory after `after` are too large for a DIFF.
-    pub(crate) fn overfills_a_learner(&self, after: Zxid, until: Zxid) -> bool {
+    /// True if the transactions in memory after `after` are too large for a DIFF to `learner`.
+    pub(crate) fn overfills(&self, learner: ServerId, after: Zxid, until: Zxid) -> bool {
         let bytes: u64 = self.journal.history(after, until).map(|txn| txn.bytes.len() as u64).sum();
-        bytes > self.diff_bytes_max()
+        bytes > self.diff_bytes_max(self.follower_space.of(learner))
     }
 
     /// True if old files can go only after another snapshot, and no transaction has come since the last one.
