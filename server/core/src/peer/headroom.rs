@@ -3,7 +3,7 @@
 //! The member takes snapshots so that a purge can remove logs. If its appends outrun the snapshots, they are
 //! held in memory until a snapshot has freed space: see `zab/member/space.rs`. The adapter measures the free space.
 //!
-//! A leader with hardly any free space (`DiskHeadroom::Critical`) hands over if the followers with more are a quorum. As long
+//! A leader with hardly any free space (`DiskHeadroom::Critical`) hands over if the followers with ample space are a quorum. As long
 //! as such a member leads, or each quorum needs one (`zab/write_space.rs`), the leader refuses writes that add data. Writes that
 //! replace data go on until half of the critical space is left. The rest is for deletes and sessions.
 

@@ -37,6 +37,15 @@ impl WriteSpace {
         Self { is_full: DISK_FULL.is_set(packet), for_data }
     }
 
+    /// What is left after writes of so many bytes. Ample space stays ample.
+    pub(crate) fn after(self, bytes: u64) -> Self {
+        if self == Self::AMPLE {
+            self
+        } else {
+            Self { for_data: self.for_data.saturating_sub(bytes), ..self }
+        }
+    }
+
     /// What both disks take.
     pub(crate) fn and(self, other: Self) -> Self {
         Self { is_full: self.is_full || other.is_full, for_data: self.for_data.min(other.for_data) }
@@ -44,7 +53,7 @@ impl WriteSpace {
 }
 
 /// A [`WriteSpace`] that stays true while the log grows.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 struct Limit {
     is_full: bool,
     /// The value of [`FollowerSpace::appended`] at which the space for data ends.
@@ -52,6 +61,7 @@ struct Limit {
 }
 
 impl Default for Limit {
+    /// No limit.
     fn default() -> Self {
         Self { is_full: false, ends_at: u64::MAX }
     }
@@ -112,9 +122,10 @@ impl FollowerSpace {
         self.reported.get(&learner).map_or(WriteSpace::AMPLE, |limit| self.left_of(*limit))
     }
 
-    /// True if the followers whose disks are not full are a quorum without the leader.
+    /// True if the followers with ample space are a quorum without the leader. One that runs short may be full a moment later.
     pub(crate) fn suffices_alone(&self, quorum: &QuorumVerifier) -> bool {
-        quorum.is_quorum(self.reported.iter().filter(|(_, limit)| !limit.is_full).map(|(sid, _)| *sid))
+        let ample = self.reported.iter().filter(|(_, limit)| **limit == Limit::default());
+        quorum.is_quorum(ample.map(|(sid, _)| *sid))
     }
 
     const fn left_of(&self, limit: Limit) -> WriteSpace {
@@ -158,8 +169,8 @@ mod tests {
                 disks.remove(&learner);
                 disks.extend(report.filter(|_| learner != OBSERVER).map(|space| (learner, space)));
 
-                let with_room = disks.values().filter(|disk| !disk.is_full).count();
-                assert_eq!(known.suffices_alone(&quorum), 2 * with_room > voters as usize, "{seed}");
+                let ample = disks.values().filter(|disk| **disk == WriteSpace::AMPLE).count();
+                assert_eq!(known.suffices_alone(&quorum), 2 * ample > voters as usize, "{seed}");
 
                 for bytes in [1 + below(150), 1 + below(150)] {
                     let is_majority = |has_room: &dyn Fn(&WriteSpace) -> bool| {
@@ -180,9 +191,7 @@ mod tests {
 
                     if is_admitted {
                         known.count(bytes);
-                        disks
-                            .values_mut()
-                            .for_each(|disk| disk.for_data = disk.for_data.saturating_sub(bytes));
+                        disks.values_mut().for_each(|disk| *disk = disk.after(bytes));
                     }
                 }
             }

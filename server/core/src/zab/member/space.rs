@@ -53,8 +53,7 @@ impl MemberState {
     /// Reads the space on a learner's disk from its FOLLOWERINFO or PING.
     pub(crate) fn heard_of_space(&mut self, from: ServerId, packet: &QuorumPacket) {
         // The report may not have seen the proposals that are under way.
-        let mut space = WriteSpace::read(packet);
-        space.for_data = space.for_data.saturating_sub(self.journal.unapplied_bytes() as u64);
+        let space = WriteSpace::read(packet).after(self.journal.unapplied_bytes() as u64);
         self.set_space_of(from, Some(space));
     }
 
