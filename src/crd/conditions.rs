@@ -92,7 +92,7 @@ pub enum Reason {
     NoMajority,
     /// The PVC of a member was deleted, so the member loses its data when its pod ends.
     ClaimDeleted,
-    /// The leader refuses writes that add data, because its disk is full.
+    /// The leader refuses writes that add data, because its disk is full, or that of a follower which it needs for a quorum.
     DiskFull,
     /// The leader refuses writes that add data, because the members have no memory for more.
     MemoryFull,
