@@ -141,7 +141,7 @@ pub(crate) struct MemberState {
     pub headroom: DiskHeadroom,
     /// The bytes of data that writes may still put into the log: the last measurement of the disk, less the transactions that it
     /// did not see. While the disk is short of space, a leader refuses a write that carries more.
-    pub space_for_data: u64,
+    space_for_data: u64,
     /// While it leads: what the disks of its followers still take.
     pub follower_space: FollowerSpace,
     pub memory: MemoryUse,
