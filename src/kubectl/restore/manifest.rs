@@ -84,7 +84,7 @@ pub(super) fn print(
     match scope.output {
         Some(_) => println!("{}", serde_json::to_string_pretty(&ensemble)?),
         None => {
-            // Whoever applies the file may not have seen the terminal.
+            // A user who redirects stdout to a file does not save stderr. So the manifest repeats the notes as comments.
             notes.iter().for_each(|note| println!("# {}", Plain(note)));
             print!("{}", serde_yaml::to_string(&ensemble)?);
         }

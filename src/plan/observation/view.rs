@@ -594,7 +594,7 @@ fn leadership<'a>(membership: &Membership, observed: &'a Observed) -> Leadership
     let answers = membership.voters.iter().filter_map(|id| answer(*id, observed.members.get(id)?));
     let mut leaders: Vec<&ServerStatus> = answers.filter(|status| status.leads()).collect();
 
-    // Old votes can elect a member that has just started. It finds no quorum and gives up, while the real leader goes on serving.
+    // A restarted member can end its election as the leader while another leader serves. It finds no quorum, and gives up.
     if leaders.iter().any(|status| status.synced) {
         leaders.retain(|status| status.synced);
     }

@@ -162,7 +162,7 @@ fn the_platforms_opinion_opens_no_gate() {
     }
 }
 
-/// Fault: the status said `not serving` during a rollout, because old votes had elected the member that had just started.
+/// Fault: the status said `not serving` during a rollout, because the restarted member had ended its election as the leader.
 #[test]
 fn a_member_that_is_elected_without_a_quorum_ends_no_service_and_holds_the_rollout() {
     let mut fake = edited(3);

@@ -181,9 +181,9 @@ impl Primary {
 
     /// Tells [`Prep`] how much memory and disk space the next transaction may use, and returns its zxid.
     fn begin_transaction(&mut self, ctx: &Ctx<'_>) -> Result<Zxid, RoleEnd> {
-        // The data must fit into the memory of the smallest voter.
         let space = ctx.member.write_space();
         self.prep.guard.headroom = WriteHeadroom {
+            // The data must fit into the memory of the smallest voter.
             data_max: ctx.member.memory.headroom_of_all(),
             disk_full: space.is_full,
             carried_max: space.for_data,
@@ -301,7 +301,7 @@ impl Primary {
         self.prep.is_memory_full(&member.shared.tree.read(), member.memory.headroom_of_all())
     }
 
-    /// Logs that the disks of followers begin or cease to refuse writes that add data. Each member logs the state of its own disk.
+    /// Logs that the leader begins or ceases to refuse writes that add data because the disks of followers are full.
     fn report_disks(&mut self, ctx: &mut Ctx<'_>) {
         let full = ctx.member.follower_space.of_quorum().is_full;
         if std::mem::replace(&mut self.warned_of_disks, full) != full {

@@ -37,7 +37,7 @@ impl WriteSpace {
         Self { is_full: DISK_FULL.is_set(packet), for_data }
     }
 
-    /// What is left after writes of so many bytes. Ample space stays ample.
+    /// What is left after writes of so many bytes. [`Self::AMPLE`] is no number of bytes, so it does not shrink.
     pub(crate) fn after(self, bytes: u64) -> Self {
         if self == Self::AMPLE {
             self
@@ -52,7 +52,7 @@ impl WriteSpace {
     }
 }
 
-/// A [`WriteSpace`] that stays true while the log grows.
+/// A [`WriteSpace`] as a position in the leader's log, so that an append changes one counter and no report.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 struct Limit {
     is_full: bool,
@@ -79,7 +79,8 @@ pub(crate) struct FollowerSpace {
 }
 
 impl FollowerSpace {
-    /// Each transaction takes its bytes from each disk, which the next report would show too late.
+    /// Subtracts an appended transaction from each follower's space. Followers report only once in a heartbeat, and writes can fill a
+    /// disk between two reports.
     pub(crate) const fn count(&mut self, bytes: u64) {
         self.appended += bytes;
     }

@@ -1,4 +1,4 @@
-//! Keeps the log within its budget on the disk.
+//! Keeps the log within its budget on the disk, and tells the leader how much [space for writes](WriteSpace) is left.
 //!
 //! A purge can remove a log only after a snapshot covers it, and the writes under way can be larger than a small volume. So when
 //! the log outruns the snapshots, the member holds further appends: they are in the journal, but do not go
@@ -45,7 +45,8 @@ impl MemberState {
 
     /// Adds the space on this member's disk to a packet for its leader.
     pub(crate) fn reporting_space(&self, packet: QuorumPacket) -> QuorumPacket {
-        // While snapshots fit, they free space between two reports, and appends wait for them. The leader would refuse writes in vain.
+        // If snapshots fit, this learner holds appends until a purge has freed space. So it reports no limit, which would only make the
+        // leader refuse writes that fit.
         let frees_space = self.headroom == DiskHeadroom::Low && self.snapshots.fits();
         if frees_space { packet } else { self.own_space().add_to(packet) }
     }
