@@ -116,9 +116,9 @@ fn a_standalone_server_on_a_full_disk_loses_nothing_acknowledged_and_serves_agai
 }
 
 /// An ensemble in which each member has a small disk of its own.
-fn ensemble_on_small_disks(dir: &Path) -> (Ensemble, Vec<SmallDisk>) {
+fn ensemble_on_small_disks(dir: &Path, mebibytes: u32) -> (Ensemble, Vec<SmallDisk>) {
     let member_dir = |id: usize| dir.join(id.to_string());
-    let disks = (1..=3).map(|id| SmallDisk::mount(&member_dir(id).join("data"), 12)).collect();
+    let disks = (1..=3).map(|id| SmallDisk::mount(&member_dir(id).join("data"), mebibytes)).collect();
     (Ensemble::new(3, member_dir, ""), disks)
 }
 
@@ -264,7 +264,7 @@ fn bring_back(ensemble: &mut Ensemble, index: usize) {
 #[test]
 fn a_follower_on_a_full_disk_leaves_and_rejoins_while_the_others_serve() {
     let dir = tempfile::tempdir().expect("directory");
-    let (mut ensemble, disks) = ensemble_on_small_disks(dir.path());
+    let (mut ensemble, disks) = ensemble_on_small_disks(dir.path(), 12);
     ensemble.start();
     let leader = ensemble.leader();
     let full = ensemble.others(leader)[0];
@@ -288,7 +288,7 @@ fn a_follower_on_a_full_disk_leaves_and_rejoins_while_the_others_serve() {
 #[test]
 fn a_leader_on_a_full_disk_gives_way_and_nothing_acknowledged_is_lost() {
     let dir = tempfile::tempdir().expect("directory");
-    let (mut ensemble, disks) = ensemble_on_small_disks(dir.path());
+    let (mut ensemble, disks) = ensemble_on_small_disks(dir.path(), 12);
     ensemble.start();
     let leader = ensemble.leader();
     let mut client = ensemble.members[leader].client();
@@ -319,7 +319,7 @@ fn a_leader_on_a_full_disk_gives_way_and_nothing_acknowledged_is_lost() {
 #[test]
 fn an_election_with_a_full_disk_writes_its_epoch_files_from_the_reserve() {
     let dir = tempfile::tempdir().expect("directory");
-    let (mut ensemble, disks) = ensemble_on_small_disks(dir.path());
+    let (mut ensemble, disks) = ensemble_on_small_disks(dir.path(), 12);
     ensemble.start();
     let leader = ensemble.leader();
     let others = ensemble.others(leader);
@@ -501,9 +501,7 @@ fn delete(client: &mut Client, path: String) {
 fn a_leader_refuses_the_data_for_which_no_quorum_has_room() {
     for is_one_down in [false, true] {
         let dir = tempfile::tempdir().expect("directory");
-        let member_dir = |id: usize| dir.path().join(id.to_string());
-        let disks: Vec<_> = (1..=3).map(|id| SmallDisk::mount(&member_dir(id).join("data"), 60)).collect();
-        let mut ensemble = Ensemble::new(3, member_dir, "");
+        let (mut ensemble, disks) = ensemble_on_small_disks(dir.path(), 60);
         ensemble.start();
         let leader = ensemble.leader();
         let [full, other] = ensemble.others(leader)[..] else { panic!("two followers") };
@@ -551,9 +549,7 @@ fn writes_return_when_most_of_the_data_that_filled_the_volume_is_deleted() {
 #[test]
 fn a_leader_with_a_full_disk_stays_if_writes_need_that_disk() {
     let dir = tempfile::tempdir().expect("directory");
-    let member_dir = |id: usize| dir.path().join(id.to_string());
-    let disks: Vec<_> = (1..=3).map(|id| SmallDisk::mount(&member_dir(id).join("data"), 100)).collect();
-    let mut ensemble = Ensemble::new(3, member_dir, "");
+    let (mut ensemble, disks) = ensemble_on_small_disks(dir.path(), 100);
     ensemble.start();
     let leader = ensemble.leader();
 
@@ -574,9 +570,7 @@ fn a_leader_with_a_full_disk_stays_if_writes_need_that_disk() {
 #[test]
 fn a_follower_that_has_filled_its_volume_returns_when_the_data_is_deleted() {
     let dir = tempfile::tempdir().expect("directory");
-    let member_dir = |id: usize| dir.path().join(id.to_string());
-    let disks: Vec<_> = (1..=3).map(|id| SmallDisk::mount(&member_dir(id).join("data"), 60)).collect();
-    let mut ensemble = Ensemble::new(3, member_dir, "");
+    let (mut ensemble, disks) = ensemble_on_small_disks(dir.path(), 60);
     ensemble.start();
     let leader = ensemble.leader();
     let [small, other] = ensemble.others(leader)[..] else { panic!("two followers") };

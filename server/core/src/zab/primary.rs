@@ -37,8 +37,36 @@ use crate::session::{Expiries, SessionTracker, SessionUpgrade};
 use crate::time::{Instant, Now};
 use crate::tree::{CLOSING_TIMEOUT, DataTree, first_of_chunk};
 
-/// The least time between two warnings that memory is full.
+/// The least time between two warnings that the same resource is full.
 const WARNING_PAUSE_MS: u64 = 60_000;
+
+/// Decides when the log says that memory or disks are full, and when it takes that back.
+#[derive(Debug)]
+struct FullWarning {
+    /// True if the last log line has said that the resource is full.
+    stands: bool,
+    /// When a log line may say so again.
+    next: Instant,
+}
+
+impl FullWarning {
+    const fn new(now: Instant) -> Self {
+        Self { stands: false, next: now }
+    }
+
+    /// Takes in whether the resource is full, and returns true if a log line is due.
+    fn update(&mut self, is_full: bool, now: Instant) -> bool {
+        if is_full == self.stands || (is_full && now < self.next) {
+            return false;
+        }
+
+        if is_full {
+            self.next = now.plus_ms(WARNING_PAUSE_MS);
+        }
+        self.stands = is_full;
+        true
+    }
+}
 
 /// The transactions of one request.
 pub(crate) type ProposedTxns = SmallVec<[Arc<LoggedTxn>; 1]>;
@@ -69,12 +97,9 @@ pub(crate) struct Primary {
     last_zxid: Zxid,
     /// The counters of a zxid after which a leader resigns (`resign_after`), and after which the epoch takes no more (`last`).
     span: EpochSpan,
-    /// True if the last log line about memory has said that it is full.
-    warned: bool,
-    /// When a log line may say so again.
-    next_warning: Instant,
-    /// True if the last log line about the disks of followers has said that they are full.
-    warned_of_disks: bool,
+    memory_warning: FullWarning,
+    /// About the disks of followers. The adapter warns of this member's own.
+    disks_warning: FullWarning,
 }
 
 impl Primary {
@@ -126,9 +151,8 @@ impl Primary {
             started: ctx.now.mono,
             last_zxid,
             span: config.epoch_span,
-            warned: false,
-            warned_of_disks: false,
-            next_warning: ctx.now.mono,
+            memory_warning: FullWarning::new(ctx.now.mono),
+            disks_warning: FullWarning::new(ctx.now.mono),
         }
     }
 
@@ -304,7 +328,7 @@ impl Primary {
     /// Logs that the leader begins or ceases to refuse writes that add data because the disks of followers are full.
     fn report_disks(&mut self, ctx: &mut Ctx<'_>) {
         let full = ctx.member.follower_space.of_quorum().is_full;
-        if std::mem::replace(&mut self.warned_of_disks, full) != full {
+        if self.disks_warning.update(full, ctx.now.mono) {
             ctx.observe(Observation::QuorumDiskGuard { full });
         }
     }
@@ -313,17 +337,9 @@ impl Primary {
     fn report_memory(&mut self, ctx: &mut Ctx<'_>, tree: &DataTree) {
         let data_max = ctx.member.memory.headroom_of_all();
         let full = self.prep.is_memory_full(tree, data_max);
-        if full == self.warned {
+        if !self.memory_warning.update(full, ctx.now.mono) {
             return;
         }
-
-        if full {
-            if ctx.now.mono < self.next_warning {
-                return;
-            }
-            self.next_warning = ctx.now.mono.plus_ms(WARNING_PAUSE_MS);
-        }
-        self.warned = full;
 
         let (voter, watches) = ctx.member.memory.tightest();
         let tightest = voter.unwrap_or(ctx.member.my_id());

@@ -114,7 +114,7 @@ impl FollowerSpace {
     }
 
     /// What the disks of the best quorum take, besides the leader's own.
-    pub(crate) const fn of_quorum(&self) -> WriteSpace {
+    pub(crate) fn of_quorum(&self) -> WriteSpace {
         self.left_of(self.of_quorum)
     }
 
@@ -129,8 +129,8 @@ impl FollowerSpace {
         quorum.is_quorum(ample.map(|(sid, _)| *sid))
     }
 
-    const fn left_of(&self, limit: Limit) -> WriteSpace {
-        WriteSpace { is_full: limit.is_full, for_data: limit.ends_at.saturating_sub(self.appended) }
+    fn left_of(&self, limit: Limit) -> WriteSpace {
+        WriteSpace { is_full: limit.is_full, for_data: limit.ends_at }.after(self.appended)
     }
 }
 
@@ -147,9 +147,28 @@ mod tests {
     const OBSERVER: i64 = 9;
     const FULL_BELOW: u64 = 100;
 
-    /// Learners come, go and report, and a leader appends what it admits. The oracle counts the disks that have room.
+    /// A wrong leader, which the oracle must find.
+    #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+    enum Mutant {
+        AppendsUncounted,
+        LostLearnerKept,
+        FullDiskIgnored,
+    }
+
     #[test]
     fn a_write_is_admitted_exactly_if_a_majority_has_room_for_it() {
+        run_model(None);
+    }
+
+    #[test]
+    fn the_oracle_finds_each_mutant() {
+        for mutant in [Mutant::AppendsUncounted, Mutant::LostLearnerKept, Mutant::FullDiskIgnored] {
+            assert!(std::panic::catch_unwind(|| run_model(Some(mutant))).is_err(), "{mutant:?}");
+        }
+    }
+
+    /// Learners come, go and report, and a leader appends what it admits. The oracle counts the disks that have room.
+    fn run_model(mutant: Option<Mutant>) {
         for seed in 0..500 {
             let mut draws = 0..;
             let mut below = |bound: u64| FixedState::with_seed(seed).hash_one(draws.next()) % bound;
@@ -166,7 +185,14 @@ mod tests {
                 let for_data = below(400);
                 let short = WriteSpace { is_full: for_data < FULL_BELOW, for_data };
                 let report = [None, Some(WriteSpace::AMPLE), Some(short), Some(short)][below(4) as usize];
-                known.update(ServerId(learner), report, LEADER, &quorum);
+                let heard = match mutant {
+                    Some(Mutant::LostLearnerKept) => report.or_else(|| disks.get(&learner).copied()),
+                    Some(Mutant::FullDiskIgnored) => {
+                        report.map(|space| WriteSpace { is_full: false, ..space })
+                    }
+                    _ => report,
+                };
+                known.update(ServerId(learner), heard, LEADER, &quorum);
                 disks.remove(&learner);
                 disks.extend(report.filter(|_| learner != OBSERVER).map(|space| (learner, space)));
 
@@ -191,7 +217,7 @@ mod tests {
                     );
 
                     if is_admitted {
-                        known.count(bytes);
+                        known.count(if mutant == Some(Mutant::AppendsUncounted) { 0 } else { bytes });
                         disks.values_mut().for_each(|disk| *disk = disk.after(bytes));
                     }
                 }
