@@ -82,7 +82,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: ZooKeeper ensemble {{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.ensemble }} refuses writes that add data, because its {{ $labels.resource }} is full.
+          summary: ZooKeeper ensemble {{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.ensemble }} refuses writes that add data, because the {{ $labels.resource }} of a member is full.
           description: Reads, deletes and sessions still work. Delete znodes, or give the members more {{ $labels.resource }}.
           runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#writesrefused
 

@@ -403,7 +403,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, namespace: "prod", ensemble: "zoo", resource: "memory" }
             exp_annotations:
-              summary: ZooKeeper ensemble prod/zoo refuses writes that add data, because its memory is full.
+              summary: ZooKeeper ensemble prod/zoo refuses writes that add data, because the memory of a member is full.
               description: Reads, deletes and sessions still work. Delete znodes, or give the members more memory.
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#writesrefused
       - alertname: WritesRefused
@@ -411,7 +411,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, namespace: "prod", ensemble: "zoo", resource: "disk" }
             exp_annotations:
-              summary: ZooKeeper ensemble prod/zoo refuses writes that add data, because its disk is full.
+              summary: ZooKeeper ensemble prod/zoo refuses writes that add data, because the disk of a member is full.
               description: Reads, deletes and sessions still work. Delete znodes, or give the members more disk.
               runbook_url: https://github.com/zkensemble/zkensemble/blob/main/docs/runbook.md#writesrefused
 
