@@ -116,7 +116,6 @@ impl Storage {
             monitor: DiskMonitor::new(
                 config.clone(),
                 live.clone(),
-                shared.clone(),
                 own.clone(),
                 driver.clone(),
                 status.clone(),

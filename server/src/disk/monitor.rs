@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use tracing::{error, info, warn};
+use zk_core::Input;
 use zk_core::space::{DiskHeadroom, DiskSpace, Volume};
-use zk_core::{Input, Shared};
 use zk_store::{Disk, FileDisk, footprint};
 
 use super::handle::{Message, StorageHandle};
@@ -26,10 +26,11 @@ const PAUSE: Duration = Duration::from_secs(5);
 const PAUSE_SHORT: Duration = Duration::from_millis(200);
 /// The least pause: with a small `preAllocSize`, nearly every write extends the log.
 const PAUSE_LEAST: Duration = Duration::from_millis(20);
-/// Pause between two purges while space is short. Each snapshot starts one too.
+/// Pause between two purges for space. Each snapshot starts one too.
 const PURGE_PAUSE: Duration = Duration::from_secs(60);
-/// A tree that has shrunk by this part ends that pause, because its snapshot needs less room.
-const SHRINK_SHARE: u64 = 8;
+/// That pause below the low space, where refused writes may wait for a purge. What it may remove changes with the size of the tree
+/// and with the free space, so one that has found nothing says little about the next.
+const PURGE_PAUSE_SHORT: Duration = Duration::from_secs(2);
 /// Attempts of one self-check while the data changes. After that, the next self-check tries again.
 const CHECK_ATTEMPTS: usize = 3;
 
@@ -37,7 +38,6 @@ const CHECK_ATTEMPTS: usize = 3;
 pub(super) struct DiskMonitor {
     config: StorageConfig,
     live: Live,
-    shared: Arc<Shared>,
     storage: StorageHandle,
     driver: Handle,
     status: Arc<StorageStatus>,
@@ -54,25 +54,12 @@ impl DiskMonitor {
     pub(super) fn new(
         config: StorageConfig,
         live: Live,
-        shared: Arc<Shared>,
         storage: StorageHandle,
         driver: Handle,
         status: Arc<StorageStatus>,
     ) -> Arc<Self> {
         let (thread, reporting, tight, repaired, scrub) = Default::default();
-        Arc::new(Self {
-            config,
-            live,
-            shared,
-            storage,
-            driver,
-            status,
-            thread,
-            reporting,
-            tight,
-            repaired,
-            scrub,
-        })
+        Arc::new(Self { config, live, storage, driver, status, thread, reporting, tight, repaired, scrub })
     }
 
     /// Starts this thread and that of the scrub. They end with the process.
@@ -141,19 +128,19 @@ impl DiskMonitor {
     }
 
     fn run(&self) {
-        let (mut purged, mut checked) = (None::<(Instant, u64)>, None::<Instant>);
+        let (mut purged, mut checked) = (None::<Instant>, None::<Instant>);
         let mut fallback = zk_store::Fallback::default();
         loop {
-            let tree_bytes = self.shared.snapshot_bytes().unwrap_or(u64::MAX);
-            let is_purge_due = purged.is_none_or(|(at, bytes_then)| {
-                at.elapsed() >= PURGE_PAUSE || tree_bytes < bytes_then - bytes_then / SHRINK_SHARE
-            });
-            if !self.report().wants_purge() {
+            let wants_purge = self.report().wants_purge();
+            let has_headroom = self.status.headroom() == DiskHeadroom::Enough;
+            let purge_pause = if has_headroom { PURGE_PAUSE } else { PURGE_PAUSE_SHORT };
+            if !wants_purge {
                 purged = None;
-            } else if is_purge_due {
-                purged = Some((Instant::now(), tree_bytes));
+            } else if purged.is_none_or(|at| at.elapsed() >= purge_pause) {
+                purged = Some(Instant::now());
                 self.storage.send(Message::MakeRoom);
             }
+
             let interval = self.config.self_check_interval;
             if self.repaired.swap(false, Ordering::Relaxed)
                 && self.status.self_check().is_some_and(|check| !check.faults.is_empty())
@@ -194,7 +181,7 @@ impl DiskMonitor {
                 error!(
                     free_bytes = free,
                     total_bytes = total,
-                    "disk space is below disk.criticalBytes: refusing requests that add data"
+                    "disk space is below disk.criticalBytes: writes that add data fail if they need this member"
                 );
             }
         }

@@ -24,7 +24,7 @@ def volume(tmp_path: Path) -> Iterator[Path]:
 
 
 def test_old_logs_that_leave_no_room_for_a_snapshot_go_with_the_oldest_one(volume: Path) -> None:
-    """Fault: they could go only after that snapshot, so the server refused writes for good."""
+    """Fault: they could go only after that snapshot, so the server refused writes for good. Later, that purge waited a minute."""
     member = Member(volume, OURS).start()
     with client(member.address) as zk:
         for number in range(20):
@@ -34,7 +34,7 @@ def test_old_logs_that_leave_no_room_for_a_snapshot_go_with_the_oldest_one(volum
 
         # The tree has 10 MiB, so one more snapshot would reach into the critical space.
         (volume / "ballast").write_bytes(bytes(shutil.disk_usage(volume).free - 15 * MIB))
-        wait_until(lambda: shutil.disk_usage(volume).free > 40 * MIB, 150, "an old log goes", pause_s=1)
+        wait_until(lambda: shutil.disk_usage(volume).free > 40 * MIB, 20, "an old log goes", pause_s=1)
         assert len(list(member.log_folder.glob("snapshot.*"))) >= 2
 
         wait_until(lambda: "enough space again" in member.log.read_text(), 30, "it takes writes again")
