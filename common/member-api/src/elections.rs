@@ -151,7 +151,7 @@ fn cause(leader: Option<i64>, accounts: &[(i64, &Absence)], name: &dyn Fn(i64) -
     let leader = name(leader);
     let Some((_, own)) = own else {
         let what = if accounts.iter().any(|(_, absence)| absence.handed_over) {
-            "handed over, and has stopped or restarted since"
+            "handed over, and has restarted since or does not answer"
         } else if any(&|absence| absence.cause == ElectionCause::LeaderClosed) {
             "closed its connections without a hand-over: it was probably killed, or it crashed"
         } else if any(&|absence| absence.cause == ElectionCause::LeaderSilent) {
@@ -262,7 +262,7 @@ mod tests {
         };
         assert!(killed.starts_with("m3 closed its connections without a hand-over"), "{killed}");
         let stopped = told(&[cut_off, Absence { handed_over: true, ..successor }, restarted]);
-        assert_eq!(stopped, [("m3 handed over, and has stopped or restarted since".to_owned(), 200)]);
+        assert_eq!(stopped, [("m3 handed over, and has restarted since or does not answer".to_owned(), 200)]);
     }
 
     /// Fault: the cause pointed to the network.

@@ -52,7 +52,7 @@ def test_a_killed_leader_is_told_from_one_that_hands_over(stage: Callable[..., S
     others = zoo.followers()
     third.stop()
     successor(others)
-    assert last_election(zoo)["cause"] == f"{name(third)} handed over, and has stopped or restarted since"
+    assert last_election(zoo)["cause"] == f"{name(third)} handed over, and has restarted since or does not answer"
 
     others[0].kill()
     wait_until(lambda: not others[1].mode(), 30, "the last member has no leader")
