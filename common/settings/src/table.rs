@@ -146,7 +146,7 @@ pub(crate) const TABLE: &[(Topic, &[Key])] = &[
         bytes("disk.lowBytes", 0, 1 << 60).or_computed("10 % of the volume, up to 2 GiB")
             .own("The free disk space below which the member warns. Well before that, it [deletes old snapshots and logs](server.md#disk-space), even with `autopurge.purgeInterval=0`. To prevent that, set both this key and `disk.criticalBytes` to 0"),
         bytes("disk.criticalBytes", 0, 1 << 60).or_computed("2.5 % of the volume, up to 256 MiB")
-            .own("The free disk space below which the member refuses writes that add data. A leader also hands leadership to another member"),
+            .own("The free disk space below which the member refuses writes that add data. A leader also [hands over](server.md#disk-space) if the members with ample space are a quorum"),
         one_of("forceSync", &["yes", "no"]).or("yes"),
         number("fsync.warningthresholdms", 0, INT).or("1000").spec(Within(1, BILLION)),
         bytes("memory.dataMaxBytes", 1, 1 << 50).or_computed("70 % of the memory limit, minus 48 MiB").if_bad(OnBadValue::Lenient).spec(Within(1 << 20, PEBIBYTE / 2))
