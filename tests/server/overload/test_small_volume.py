@@ -24,7 +24,7 @@ def volume(tmp_path: Path) -> Iterator[Path]:
 
 
 def test_old_logs_that_leave_no_room_for_a_snapshot_go_with_the_oldest_one(volume: Path) -> None:
-    """Fault: they could go only after that snapshot, so the server refused writes for good. Later, that purge waited a minute."""
+    """Fault: they could go only after that snapshot, so the server refused writes for good."""
     member = Member(volume, OURS).start()
     with client(member.address) as zk:
         for number in range(20):
