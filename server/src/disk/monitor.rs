@@ -26,10 +26,10 @@ const PAUSE: Duration = Duration::from_secs(5);
 const PAUSE_SHORT: Duration = Duration::from_millis(200);
 /// The least pause: with a small `preAllocSize`, nearly every write extends the log.
 const PAUSE_LEAST: Duration = Duration::from_millis(20);
-/// Pause between two purges for space. Each snapshot starts one too.
+/// Pause between two purges for space while no write is at risk. It can be long, because each snapshot starts a purge too.
 const PURGE_PAUSE: Duration = Duration::from_secs(60);
-/// That pause below the low space, where refused writes may wait for a purge. What it may remove changes with the size of the tree
-/// and with the free space, so one that has found nothing says little about the next.
+/// Pause between two purges below `disk.lowBytes`, where writes may be refused until one succeeds. A purge that has removed nothing
+/// can succeed a moment later, because what it may remove depends on the size of the tree and on the free space.
 const PURGE_PAUSE_SHORT: Duration = Duration::from_secs(2);
 /// Attempts of one self-check while the data changes. After that, the next self-check tries again.
 const CHECK_ATTEMPTS: usize = 3;

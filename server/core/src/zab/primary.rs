@@ -37,7 +37,8 @@ use crate::session::{Expiries, SessionTracker, SessionUpgrade};
 use crate::time::{Instant, Now};
 use crate::tree::{CLOSING_TIMEOUT, DataTree, first_of_chunk};
 
-/// The least time between two warnings that the same resource is full.
+/// The least time between two warnings that the same resource is full. At its limit, deletes and creates can change that state many
+/// times a second, and would flood the log.
 const WARNING_PAUSE_MS: u64 = 60_000;
 
 /// Decides when the log says that memory or disks are full, and when it takes that back.

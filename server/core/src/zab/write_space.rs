@@ -118,7 +118,7 @@ impl FollowerSpace {
         self.left_of(self.of_quorum)
     }
 
-    /// What the disk of one learner takes. An observer counts as having ample space.
+    /// What the disk of one learner takes. An observer is part of no quorum, so its report is not kept, and it counts as having ample space.
     pub(crate) fn of(&self, learner: ServerId) -> WriteSpace {
         self.reported.get(&learner).map_or(WriteSpace::AMPLE, |limit| self.left_of(*limit))
     }
