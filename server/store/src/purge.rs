@@ -63,7 +63,7 @@ impl<D: Disk> PurgeCheck<D> {
 
     /// True if [`Self::verify`] has little to read while the snapshots are intact, so that the storage thread may call it.
     pub fn is_quick(&self) -> bool {
-        let kept = self.candidates.iter().take(self.retain).enumerate();
+        let kept = self.worth_reading().iter().take(self.retain).enumerate();
         let read = kept.filter(|(at, (_, known))| *at < self.reads || !known);
         read.map(|(_, (named, _))| length(&self.disk, &named.path).unwrap_or(0)).sum::<u64>() <= QUICK_BYTES
     }
@@ -75,7 +75,7 @@ impl<D: Disk> PurgeCheck<D> {
     /// [`StoreError::Io`] if one cannot be read.
     pub fn verify(self) -> Result<PurgePlan, StoreError> {
         let mut kept = Vec::new();
-        for (named, known) in &self.candidates {
+        for (named, known) in self.worth_reading() {
             if kept.len() == self.retain {
                 break;
             }
@@ -92,6 +92,12 @@ impl<D: Disk> PurgeCheck<D> {
             kept.clear();
         }
         Ok(PurgePlan { generation: self.generation, kept })
+    }
+
+    /// Too few candidates let nothing be removed, however good they are. While space is low, a purge is tried every few seconds, and
+    /// each would read them again.
+    fn worth_reading(&self) -> &[(Named, bool)] {
+        if self.candidates.len() < self.retain { &[] } else { &self.candidates }
     }
 
     fn length_if_good(&self, snapshot: &Path, is_trusted: bool) -> Result<u64, StoreError> {

@@ -262,6 +262,26 @@ fn a_purge_is_verified_beside_the_store_and_removes_only_if_what_was_verified_is
     assert_eq!(store.finish_purge(plan).expect("finish"), nothing, "one is another");
 }
 
+/// While space is low, the server tries a purge every few seconds. Each one read all older snapshots, and removed nothing.
+#[test]
+fn a_purge_reads_no_snapshot_while_there_are_fewer_than_it_keeps() {
+    let disk = MemDisk::new();
+    let (mut store, _) = recovered(&disk);
+    snapshot(&mut store, Zxid::ZERO);
+    for counter in 1..=3 {
+        log(&mut store, 1, counter..=counter);
+        let mut large = tree_snapshot("own", zxid(1, counter));
+        large.nodes[1].data = Some(vec![7; 600_000].into());
+        store.write_snapshot(&large, zxid(1, counter)).expect("snapshot");
+    }
+
+    // A new process has read only the newest snapshot.
+    let (mut store, _) = recovered(&disk);
+    assert!(!store.begin_purge(4).expect("begin").is_quick(), "four are enough, so the older ones are read");
+    assert!(store.begin_purge(5).expect("begin").is_quick());
+    assert!(store.purge(5).expect("purge").is_empty());
+}
+
 #[test]
 fn a_purge_counts_only_snapshots_whose_checksums_fit() {
     let (disk, mut store) = history();
