@@ -31,7 +31,7 @@ import bench_results
 from bench_chart import draw
 from bench_figures import OUT, Figures
 from bench_parts import CPU, JVM, ROWS, SERVERS, ZOOKEEPERS, Bench
-from bench_results import PASSES_MIN, PUBLISHED, SECS_MIN, Measurement
+from bench_results import PASSES_MIN, PUBLISHED, SECS_MIN, Measurement, Setting
 from bench_servers import BEFORE, ETCD, FLOORS, NETTY, Builds, etcd_load, scratch, some_of
 from zkharness.load import Load
 from zkharness.places import REPO
@@ -90,7 +90,7 @@ def parse() -> argparse.Namespace:
     return arguments
 
 
-def measure(part: str, arguments: argparse.Namespace, builds: Builds, etcd: Load | None) -> Measurement:
+def measure(part: str, arguments: argparse.Namespace, builds: Builds, etcd: Load | None, setting: Setting) -> Measurement:
     """If the part fails, the result has the error, so that the other parts still run."""
     failure, began = "", time.monotonic()
     servers = [server for server in arguments.servers if server in PARTS[part].servers]
@@ -110,7 +110,7 @@ def measure(part: str, arguments: argparse.Namespace, builds: Builds, etcd: Load
         release=builds.release,
         failure=failure,
         other_cores=round(statistics.median(bench.other_cores or [0.0]), 2),
-        setting=bench_results.setting(JVM),
+        setting=setting,
         rows=bench.figures.rows,
     )
 
@@ -156,6 +156,8 @@ def report(measurements: dict[str, Measurement], arguments: argparse.Namespace) 
 
 def main() -> None:
     arguments = parse()
+    # A commit during the run does not change the programs, so the commit is read before the build.
+    setting = bench_results.setting(JVM)
     builds, etcd = Builds(arguments.before, arguments.programs), None
     if ETCD in arguments.servers and "standalone" in arguments.only and not (etcd := etcd_load()):
         sys.exit("etcd or Go is missing. To get both, run: tests/harness/setup.sh cluster")
@@ -163,7 +165,7 @@ def main() -> None:
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(128 + signal.SIGTERM))
     measurements = {}
     for part in arguments.only:
-        measurements[part] = measure(part, arguments, builds, etcd)
+        measurements[part] = measure(part, arguments, builds, etcd, setting)
         publish(part, measurements[part], REPO)
     report(measurements, arguments)
     if failed := [part for part, measurement in measurements.items() if measurement.failure]:
