@@ -35,6 +35,8 @@ pub struct PurgeCheck<D: Disk> {
     generation: u64,
     /// Newest first, and whether this process has read or written it already.
     candidates: Vec<(Named, bool)>,
+    /// So many of the candidates were corrupt when an earlier purge read them.
+    known_corrupt: usize,
 }
 
 /// Snapshots that are verified, for [`Store::finish_purge`].
@@ -44,6 +46,8 @@ pub struct PurgePlan {
     generation: u64,
     /// To be kept, newest first, with their lengths in bytes. Empty if there are too few.
     kept: Vec<(Named, u64)>,
+    /// Found corrupt. A snapshot that could not be read is not among them, because the next attempt may succeed.
+    corrupt: Vec<PathBuf>,
 }
 
 /// A file that a purge may remove.
@@ -74,7 +78,7 @@ impl<D: Disk> PurgeCheck<D> {
     /// # Errors
     /// [`StoreError::Io`] if one cannot be read.
     pub fn verify(self) -> Result<PurgePlan, StoreError> {
-        let mut kept = Vec::new();
+        let (mut kept, mut corrupt) = (Vec::new(), Vec::new());
         for (named, known) in self.worth_reading() {
             if kept.len() == self.retain {
                 break;
@@ -82,7 +86,8 @@ impl<D: Disk> PurgeCheck<D> {
             let is_trusted = *known && kept.len() >= self.reads;
             match self.length_if_good(&named.path, is_trusted) {
                 Ok(len) => kept.push((named.clone(), len)),
-                Err(StoreError::Corrupt { .. } | StoreError::Io { action: "read", .. }) => {}
+                Err(StoreError::Corrupt { .. }) => corrupt.push(named.path.clone()),
+                Err(StoreError::Io { action: "read", .. }) => {}
                 // The storage thread has cut or replaced the history meanwhile.
                 Err(StoreError::Io { source, .. }) if source.kind() == ErrorKind::NotFound => {}
                 Err(error) => return Err(error),
@@ -91,13 +96,14 @@ impl<D: Disk> PurgeCheck<D> {
         if kept.len() < self.retain {
             kept.clear();
         }
-        Ok(PurgePlan { generation: self.generation, kept })
+        Ok(PurgePlan { generation: self.generation, kept, corrupt })
     }
 
-    /// Too few candidates let nothing be removed, however good they are. While space is low, a purge is tried every few seconds, and
-    /// each would read them again.
+    /// The candidates, or none if too few of them can be good. Then nothing can be removed. While space is low, a purge is tried every
+    /// few seconds, and each would read them again.
     fn worth_reading(&self) -> &[(Named, bool)] {
-        if self.candidates.len() < self.retain { &[] } else { &self.candidates }
+        let good_at_most = self.candidates.len() - self.known_corrupt;
+        if good_at_most < self.retain { &[] } else { &self.candidates }
     }
 
     fn length_if_good(&self, snapshot: &Path, is_trusted: bool) -> Result<u64, StoreError> {
@@ -150,6 +156,7 @@ pub fn purge_directories<D: Disk>(
         reads: retain,
         generation: 0,
         candidates,
+        known_corrupt: 0,
     };
     let unneeded = check.verify()?.unneeded(disk, &layout)?.unwrap_or_default();
     let removed: Vec<_> = unneeded.into_iter().map(|file| file.path).collect();
@@ -178,6 +185,8 @@ impl<D: Disk> Store<D> {
                 candidates.push((named, known));
             }
         }
+        let known_corrupt =
+            candidates.iter().filter(|(named, _)| self.snapshots.is_corrupt(&named.path)).count();
         let retain = retain.max(MIN_RETAIN);
         Ok(PurgeCheck {
             disk: self.disk.clone(),
@@ -186,6 +195,7 @@ impl<D: Disk> Store<D> {
             reads: if candidates.len() > retain { retain } else { 0 },
             generation: self.snapshots.generation(),
             candidates,
+            known_corrupt,
         })
     }
 
@@ -263,6 +273,7 @@ impl<D: Disk> Store<D> {
         if plan.generation != self.snapshots.generation() {
             return Ok(None);
         }
+        plan.corrupt.iter().for_each(|path| self.snapshots.mark_corrupt(path.clone()));
         let Some(unneeded) = plan.unneeded(&self.disk, &self.layout)? else { return Ok(None) };
         plan.kept.into_iter().for_each(|(named, _)| self.snapshots.accept(named.path));
         Ok(Some(unneeded))

@@ -12,6 +12,8 @@ pub(crate) struct KnownSnapshots {
     verified: BTreeSet<PathBuf>,
     /// A recovery could not use them, although their checksums may fit.
     rejected: BTreeSet<PathBuf>,
+    /// A purge has found them corrupt. That only spares later purges the reading: a recovery judges each file itself.
+    corrupt: BTreeSet<PathBuf>,
     generation: u64,
 }
 
@@ -38,6 +40,10 @@ impl KnownSnapshots {
         self.rejected.contains(path)
     }
 
+    pub(crate) fn is_corrupt(&self, path: &Path) -> bool {
+        self.corrupt.contains(path)
+    }
+
     pub(crate) fn newest_verified(&self) -> Option<PathBuf> {
         self.verified.iter().max_by_key(|path| snapshot_zxid(path)).cloned()
     }
@@ -45,6 +51,7 @@ impl KnownSnapshots {
     /// The file was written or read completely.
     pub(crate) fn accept(&mut self, path: PathBuf) {
         self.rejected.remove(&path);
+        self.corrupt.remove(&path);
         self.verified.insert(path);
     }
 
@@ -52,14 +59,20 @@ impl KnownSnapshots {
         self.rejected.insert(path);
     }
 
+    pub(crate) fn mark_corrupt(&mut self, path: PathBuf) {
+        self.corrupt.insert(path);
+    }
+
     /// The file is about to be removed.
     pub(crate) fn give_up(&mut self, path: &Path) {
         self.verified.remove(path);
+        self.corrupt.remove(path);
     }
 
     /// The snapshot of a leader has replaced all others.
     pub(crate) fn installed(&mut self, path: PathBuf) {
         self.rejected.clear();
+        self.corrupt.clear();
         self.verified.insert(path);
     }
 }

@@ -262,9 +262,8 @@ fn a_purge_is_verified_beside_the_store_and_removes_only_if_what_was_verified_is
     assert_eq!(store.finish_purge(plan).expect("finish"), nothing, "one is another");
 }
 
-/// While space is low, the server tries a purge every few seconds. Each one read all older snapshots, and removed nothing.
-#[test]
-fn a_purge_reads_no_snapshot_while_there_are_fewer_than_it_keeps() {
+/// Four snapshots, of which any two but the first are too large for a quick check.
+fn large_snapshots() -> MemDisk {
     let disk = MemDisk::new();
     let (mut store, _) = recovered(&disk);
     snapshot(&mut store, Zxid::ZERO);
@@ -274,12 +273,30 @@ fn a_purge_reads_no_snapshot_while_there_are_fewer_than_it_keeps() {
         large.nodes[1].data = Some(vec![7; 600_000].into());
         store.write_snapshot(&large, zxid(1, counter)).expect("snapshot");
     }
+    disk
+}
 
+/// While space is low, the server tries a purge every few seconds, so one that cannot succeed must cost nothing.
+#[test]
+fn a_purge_reads_no_snapshot_while_there_are_fewer_than_it_keeps() {
     // A new process has read only the newest snapshot.
-    let (mut store, _) = recovered(&disk);
+    let (mut store, _) = recovered(&large_snapshots());
     assert!(!store.begin_purge(4).expect("begin").is_quick(), "four are enough, so the older ones are read");
     assert!(store.begin_purge(5).expect("begin").is_quick());
     assert!(store.purge(5).expect("purge").is_empty());
+}
+
+#[test]
+fn a_purge_that_a_corrupt_snapshot_has_stopped_reads_again_only_when_there_are_enough_others() {
+    let disk = large_snapshots();
+    flip(&disk, "snapshot.100000001", 40);
+    let (mut store, _) = recovered(&disk);
+    assert!(store.purge(4).expect("purge").is_empty());
+    assert!(store.begin_purge(4).expect("begin").is_quick());
+
+    log(&mut store, 1, 4..=4);
+    snapshot(&mut store, zxid(1, 4));
+    assert_eq!(store.purge(4).expect("purge"), [path("snapshot.100000001")]);
 }
 
 #[test]
