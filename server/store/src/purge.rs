@@ -17,6 +17,7 @@ use crate::files;
 use crate::log::chain;
 use crate::names::{Layout, Named};
 use crate::snapshot::reader::{NullSink, load_within};
+use crate::state::Integrity;
 use crate::store::Store;
 
 /// The least number of snapshots to keep (upstream's). Only [`Store::begin_purge_for_snapshot`] and [`Store::purge_for_install`] keep fewer.
@@ -33,10 +34,8 @@ pub struct PurgeCheck<D: Disk> {
     /// So many good snapshots are read, even if this process knows them.
     reads: usize,
     generation: u64,
-    /// Newest first, and whether this process has read or written it already.
-    candidates: Vec<(Named, bool)>,
-    /// So many of the candidates were corrupt when an earlier purge read them.
-    known_corrupt: usize,
+    /// Newest first.
+    candidates: Vec<(Named, Integrity)>,
 }
 
 /// Snapshots that are verified, for [`Store::finish_purge`].
@@ -58,18 +57,26 @@ struct Unneeded {
 }
 
 impl<D: Disk> PurgeCheck<D> {
-    /// Makes [`Self::verify`] trust the snapshots that this process has read or written, once it has found one intact. That
+    /// Makes [`Self::verify`] trust the snapshots that this process last saw intact, once it has read an intact one. That
     /// one is enough for a start.
     #[must_use]
     pub fn in_haste(self) -> Self {
         Self { reads: self.reads.min(1), ..self }
     }
 
-    /// True if [`Self::verify`] has little to read while the snapshots are intact, so that the storage thread may call it.
+    /// True if [`Self::verify`] has little to read unless it finds new damage, so that the storage thread may call it.
     pub fn is_quick(&self) -> bool {
-        let kept = self.worth_reading().iter().take(self.retain).enumerate();
-        let read = kept.filter(|(at, (_, known))| *at < self.reads || !known);
-        read.map(|(_, (named, _))| length(&self.disk, &named.path).unwrap_or(0)).sum::<u64>() <= QUICK_BYTES
+        let (mut kept, mut bytes) = (0, 0);
+        for (named, integrity) in self.worth_reading() {
+            if kept == self.retain {
+                break;
+            }
+            if !self.trusts(*integrity, kept) {
+                bytes += length(&self.disk, &named.path).unwrap_or(0);
+            }
+            kept += usize::from(*integrity != Integrity::Corrupt);
+        }
+        bytes <= QUICK_BYTES
     }
 
     /// Reads snapshots, newest first, until enough of them are good. The disk may have damaged them since they
@@ -79,12 +86,11 @@ impl<D: Disk> PurgeCheck<D> {
     /// [`StoreError::Io`] if one cannot be read.
     pub fn verify(self) -> Result<PurgePlan, StoreError> {
         let (mut kept, mut corrupt) = (Vec::new(), Vec::new());
-        for (named, known) in self.worth_reading() {
+        for (named, integrity) in self.worth_reading() {
             if kept.len() == self.retain {
                 break;
             }
-            let is_trusted = *known && kept.len() >= self.reads;
-            match self.length_if_good(&named.path, is_trusted) {
+            match self.length_if_good(&named.path, self.trusts(*integrity, kept.len())) {
                 Ok(len) => kept.push((named.clone(), len)),
                 Err(StoreError::Corrupt { .. }) => corrupt.push(named.path.clone()),
                 Err(StoreError::Io { action: "read", .. }) => {}
@@ -99,11 +105,17 @@ impl<D: Disk> PurgeCheck<D> {
         Ok(PurgePlan { generation: self.generation, kept, corrupt })
     }
 
-    /// The candidates, or none if too few of them can be good. Then nothing can be removed. While space is low, a purge is tried every
-    /// few seconds, and each would read them again.
-    fn worth_reading(&self) -> &[(Named, bool)] {
-        let good_at_most = self.candidates.len() - self.known_corrupt;
-        if good_at_most < self.retain { &[] } else { &self.candidates }
+    /// The candidates, or none if too few can be good for anything to be removed. While space is low, a purge is tried every few
+    /// seconds, so one that cannot succeed must read nothing.
+    fn worth_reading(&self) -> &[(Named, Integrity)] {
+        let maybe_good = self.candidates.iter().filter(|(_, integrity)| *integrity != Integrity::Corrupt);
+        if maybe_good.count() < self.retain { &[] } else { &self.candidates }
+    }
+
+    /// True if a snapshot counts without being read, after `kept` good ones that are newer. A corrupt one is read again and not
+    /// skipped, because a repair may have written a snapshot of the same name while the earlier purge was reading.
+    fn trusts(&self, integrity: Integrity, kept: usize) -> bool {
+        integrity == Integrity::Intact && kept >= self.reads
     }
 
     fn length_if_good(&self, snapshot: &Path, is_trusted: bool) -> Result<u64, StoreError> {
@@ -147,7 +159,8 @@ pub fn purge_directories<D: Disk>(
     retain: usize,
 ) -> Result<Vec<PathBuf>, StoreError> {
     let layout = Layout::new(cfg);
-    let candidates = files::list_snapshots(disk, &layout)?.into_iter().map(|named| (named, false)).collect();
+    let snapshots = files::list_snapshots(disk, &layout)?;
+    let candidates = snapshots.into_iter().map(|named| (named, Integrity::Unread)).collect();
     let retain = retain.max(MIN_RETAIN);
     let check = PurgeCheck {
         disk: disk.clone(),
@@ -156,7 +169,6 @@ pub fn purge_directories<D: Disk>(
         reads: retain,
         generation: 0,
         candidates,
-        known_corrupt: 0,
     };
     let unneeded = check.verify()?.unneeded(disk, &layout)?.unwrap_or_default();
     let removed: Vec<_> = unneeded.into_iter().map(|file| file.path).collect();
@@ -181,12 +193,10 @@ impl<D: Disk> Store<D> {
         let mut candidates = Vec::new();
         for named in files::list_snapshots(&self.disk, &self.layout)? {
             if !self.snapshots.is_rejected(&named.path) {
-                let known = self.snapshots.is_verified(&named.path);
-                candidates.push((named, known));
+                let integrity = self.snapshots.integrity(&named.path);
+                candidates.push((named, integrity));
             }
         }
-        let known_corrupt =
-            candidates.iter().filter(|(named, _)| self.snapshots.is_corrupt(&named.path)).count();
         let retain = retain.max(MIN_RETAIN);
         Ok(PurgeCheck {
             disk: self.disk.clone(),
@@ -195,7 +205,6 @@ impl<D: Disk> Store<D> {
             reads: if candidates.len() > retain { retain } else { 0 },
             generation: self.snapshots.generation(),
             candidates,
-            known_corrupt,
         })
     }
 

@@ -6,13 +6,21 @@ use std::path::{Path, PathBuf};
 
 use crate::names::snapshot_zxid;
 
+/// What this process found when it last wrote or read a snapshot.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Integrity {
+    Unread,
+    Intact,
+    Corrupt,
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct KnownSnapshots {
-    /// This process wrote or read them completely.
+    /// This process wrote or read them completely. One that turns out corrupt later stays here, so that the scrub still finds it.
     verified: BTreeSet<PathBuf>,
     /// A recovery could not use them, although their checksums may fit.
     rejected: BTreeSet<PathBuf>,
-    /// A purge has found them corrupt. That only spares later purges the reading: a recovery judges each file itself.
+    /// A purge has found them corrupt. Only later purges use that: a recovery judges each file itself.
     corrupt: BTreeSet<PathBuf>,
     generation: u64,
 }
@@ -32,23 +40,25 @@ impl KnownSnapshots {
         *self = Self { generation: self.generation + 1, ..Self::default() };
     }
 
-    pub(crate) fn is_verified(&self, path: &Path) -> bool {
-        self.verified.contains(path)
+    pub(crate) fn integrity(&self, path: &Path) -> Integrity {
+        if self.corrupt.contains(path) {
+            Integrity::Corrupt
+        } else if self.verified.contains(path) {
+            Integrity::Intact
+        } else {
+            Integrity::Unread
+        }
     }
 
     pub(crate) fn is_rejected(&self, path: &Path) -> bool {
         self.rejected.contains(path)
     }
 
-    pub(crate) fn is_corrupt(&self, path: &Path) -> bool {
-        self.corrupt.contains(path)
-    }
-
     pub(crate) fn newest_verified(&self) -> Option<PathBuf> {
         self.verified.iter().max_by_key(|path| snapshot_zxid(path)).cloned()
     }
 
-    /// The file was written or read completely.
+    /// The file was written or read completely. It may have replaced a bad one of the same name.
     pub(crate) fn accept(&mut self, path: PathBuf) {
         self.rejected.remove(&path);
         self.corrupt.remove(&path);
@@ -63,13 +73,13 @@ impl KnownSnapshots {
         self.corrupt.insert(path);
     }
 
-    /// The file is about to be removed.
+    /// The file is about to be removed. If it is rejected, it stays so, because the removal can fail.
     pub(crate) fn give_up(&mut self, path: &Path) {
         self.verified.remove(path);
         self.corrupt.remove(path);
     }
 
-    /// The snapshot of a leader has replaced all others.
+    /// The snapshot of a leader has replaced all others, so no bad one is left.
     pub(crate) fn installed(&mut self, path: PathBuf) {
         self.rejected.clear();
         self.corrupt.clear();

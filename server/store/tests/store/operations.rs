@@ -276,7 +276,6 @@ fn large_snapshots() -> MemDisk {
     disk
 }
 
-/// While space is low, the server tries a purge every few seconds, so one that cannot succeed must cost nothing.
 #[test]
 fn a_purge_reads_no_snapshot_while_there_are_fewer_than_it_keeps() {
     // A new process has read only the newest snapshot.
@@ -297,6 +296,25 @@ fn a_purge_that_a_corrupt_snapshot_has_stopped_reads_again_only_when_there_are_e
     log(&mut store, 1, 4..=4);
     snapshot(&mut store, zxid(1, 4));
     assert_eq!(store.purge(4).expect("purge"), [path("snapshot.100000001")]);
+}
+
+#[test]
+fn a_purge_in_haste_trusts_no_snapshot_that_an_earlier_purge_found_corrupt() {
+    let disk = MemDisk::new();
+    let (mut store, _) = recovered(&disk);
+    snapshot(&mut store, Zxid::ZERO);
+    for counter in 1..=3 {
+        log(&mut store, 1, counter..=counter);
+        snapshot(&mut store, zxid(1, counter));
+    }
+    let corrupt = ["snapshot.100000001", "snapshot.100000002"];
+    corrupt.iter().for_each(|name| flip(&disk, name, 40));
+    assert!(store.purge(3).expect("purge").is_empty());
+
+    log(&mut store, 1, 4..=4);
+    snapshot(&mut store, zxid(1, 4));
+    let plan = store.begin_purge(3).expect("begin").in_haste().verify().expect("verify");
+    assert_eq!(store.finish_purge(plan).expect("finish"), corrupt.map(path));
 }
 
 #[test]
