@@ -5,8 +5,7 @@
 
 What: a real API server and its controllers, without nodes. A kubelet of this script's own says that pods run, and members of its own answer the
 operator's questions as healthy ones do. Why not real members: thousands of them do not fit on a machine, and they are not what is measured.
-Needs root, what `tests/harness/setup.sh newest` installs, and E2E_KUBERNETES=newest. With the etcd of the packaged cluster, each list of one
-ensemble's pods reads all pods, and the API server needs both cores for that.
+Needs root, what `tests/harness/setup.sh newest` installs, and E2E_KUBERNETES=newest (docs/reference/benchmarks.md says why).
 """
 
 import argparse
