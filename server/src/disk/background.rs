@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use tracing::{error, info, warn};
 use zk_core::Input;
-use zk_core::input::{DiskError, DiskHeadroom};
+use zk_core::input::DiskError;
 use zk_core::tree::DataTree;
 use zk_executor::disk_error;
 use zk_jute::Zxid;
@@ -114,12 +114,9 @@ impl Storage {
         if self.purging {
             return;
         }
-        // With little space, writes may wait for the purge.
-        let has_time = self.status.headroom() == DiskHeadroom::Enough;
         let (space, retain) = (self.monitor.measure(), self.live.get().snap_retain_count);
         let in_way = space.bytes_in_way_of_snapshots(self.shared.snapshot_bytes());
-        let begun = self.store.begin_purge_for_snapshot(retain, in_way, space.is_one_volume());
-        let check = match begun.map(|check| if has_time { check } else { check.in_haste() }) {
+        let check = match self.store.begin_purge_for_snapshot(retain, in_way, space.is_one_volume()) {
             Ok(check) if check.is_quick() => return self.purge(check.verify()),
             Ok(check) => check,
             Err(failure) => return self.purged(Err(failure)),
@@ -134,6 +131,9 @@ impl Storage {
 
     pub(super) fn purge(&mut self, plan: Result<PurgePlan, StoreError>) {
         let removed = plan.and_then(|plan| {
+            for file in plan.corrupt() {
+                warn!(file = %file.display(), "a purge found a corrupt snapshot, and does not count it");
+            }
             if self.purges_all {
                 return self.store.finish_purge(plan);
             }

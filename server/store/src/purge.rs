@@ -17,36 +17,48 @@ use crate::files;
 use crate::log::chain;
 use crate::names::{Layout, Named};
 use crate::snapshot::reader::{NullSink, load_within};
-use crate::state::Integrity;
 use crate::store::Store;
 
 /// The least number of snapshots to keep (upstream's). Only [`Store::begin_purge_for_snapshot`] and [`Store::purge_for_install`] keep fewer.
 pub const MIN_RETAIN: usize = 3;
+/// With two snapshots, one may still turn out damaged.
+const FEWEST_ON_A_FULL_VOLUME: usize = 2;
 /// Reading so much takes about as long as an fsync.
 const QUICK_BYTES: u64 = 1 << 20;
 
-/// Snapshots that may have to be read before anything is removed. See [`Store::begin_purge`].
+/// Snapshots that must be read before anything is removed. See [`Store::begin_purge`].
 #[derive(Debug)]
 pub struct PurgeCheck<D: Disk> {
     disk: D,
     max_record: usize,
     retain: usize,
-    /// So many good snapshots are read, even if this process knows them.
-    reads: usize,
-    generation: u64,
-    /// Newest first.
-    candidates: Vec<(Named, Integrity)>,
+    begun: Moment,
+    /// Newest first. Empty if the purge has nothing to remove.
+    candidates: Vec<Named>,
 }
 
 /// Snapshots that are verified, for [`Store::finish_purge`].
 #[derive(Debug)]
 #[must_use = "a purge removes nothing before it is finished"]
 pub struct PurgePlan {
-    generation: u64,
+    begun: Moment,
     /// To be kept, newest first, with their lengths in bytes. Empty if there are too few.
     kept: Vec<(Named, u64)>,
-    /// Found corrupt. A snapshot that could not be read is not among them, because the next attempt may succeed.
     corrupt: Vec<PathBuf>,
+}
+
+/// The counters of a store's snapshots, which tell what has happened since.
+#[derive(Debug, Clone, Copy, Default)]
+struct Moment {
+    generation: u64,
+    accepted: u64,
+}
+
+/// The files of a member at one time.
+struct Listing {
+    /// Newest first.
+    snapshots: Vec<Named>,
+    logs: Vec<Named>,
 }
 
 /// A file that a purge may remove.
@@ -54,29 +66,46 @@ struct Unneeded {
     /// The newest snapshot that can need the file has this zxid.
     until: i64,
     path: PathBuf,
+    is_log: bool,
+}
+
+impl Listing {
+    fn read<D: Disk>(disk: &D, layout: &Layout) -> Result<Self, StoreError> {
+        Ok(Self { snapshots: files::list_snapshots(disk, layout)?, logs: files::list_logs(disk, layout)? })
+    }
+
+    /// The files to remove, in this order, if the snapshots `kept` stay. Those are sorted newest first.
+    fn unneeded_beside(&self, kept: &[Named]) -> Vec<Unneeded> {
+        let (Some(newest), Some(oldest)) = (kept.first(), kept.last()) else { return Vec::new() };
+
+        // A damaged snapshot that is newer than every good one stays: it proves that there was a history up to it.
+        let goes = |snapshot: &&Named| snapshot.zxid < newest.zxid && !kept.contains(snapshot);
+        let old_snapshots = self.snapshots.iter().rev().filter(goes).map(|snapshot| Unneeded {
+            until: snapshot.zxid.0,
+            path: snapshot.path.clone(),
+            is_log: false,
+        });
+
+        let with_next = chain::unneeded_after(&self.logs, oldest.zxid).iter().zip(self.logs.iter().skip(1));
+        let old_logs = with_next.map(|(log, next)| Unneeded {
+            until: next.zxid.0.saturating_sub(1),
+            path: log.path.clone(),
+            is_log: true,
+        });
+        old_snapshots.chain(old_logs).collect()
+    }
+
+    /// The files that a purge removes if all `candidates` turn out good.
+    fn unneeded_at_best(&self, candidates: &[Named], retain: usize) -> Vec<Unneeded> {
+        self.unneeded_beside(candidates.get(..retain).unwrap_or_default())
+    }
 }
 
 impl<D: Disk> PurgeCheck<D> {
-    /// Makes [`Self::verify`] trust the snapshots that this process last saw intact, once it has read an intact one. That
-    /// one is enough for a start.
-    #[must_use]
-    pub fn in_haste(self) -> Self {
-        Self { reads: self.reads.min(1), ..self }
-    }
-
-    /// True if [`Self::verify`] has little to read unless it finds new damage, so that the storage thread may call it.
+    /// True if [`Self::verify`] has little to read while the snapshots are intact, so that the storage thread may call it.
     pub fn is_quick(&self) -> bool {
-        let (mut kept, mut bytes) = (0, 0);
-        for (named, integrity) in self.worth_reading() {
-            if kept == self.retain {
-                break;
-            }
-            if !self.trusts(*integrity, kept) {
-                bytes += length(&self.disk, &named.path).unwrap_or(0);
-            }
-            kept += usize::from(*integrity != Integrity::Corrupt);
-        }
-        bytes <= QUICK_BYTES
+        let kept = self.candidates.iter().take(self.retain);
+        kept.map(|named| length(&self.disk, &named.path).unwrap_or(0)).sum::<u64>() <= QUICK_BYTES
     }
 
     /// Reads snapshots, newest first, until enough of them are good. The disk may have damaged them since they
@@ -86,11 +115,11 @@ impl<D: Disk> PurgeCheck<D> {
     /// [`StoreError::Io`] if one cannot be read.
     pub fn verify(self) -> Result<PurgePlan, StoreError> {
         let (mut kept, mut corrupt) = (Vec::new(), Vec::new());
-        for (named, integrity) in self.worth_reading() {
+        for named in &self.candidates {
             if kept.len() == self.retain {
                 break;
             }
-            match self.length_if_good(&named.path, self.trusts(*integrity, kept.len())) {
+            match self.length_if_good(&named.path) {
                 Ok(len) => kept.push((named.clone(), len)),
                 Err(StoreError::Corrupt { .. }) => corrupt.push(named.path.clone()),
                 Err(StoreError::Io { action: "read", .. }) => {}
@@ -102,50 +131,34 @@ impl<D: Disk> PurgeCheck<D> {
         if kept.len() < self.retain {
             kept.clear();
         }
-        Ok(PurgePlan { generation: self.generation, kept, corrupt })
+        Ok(PurgePlan { begun: self.begun, kept, corrupt })
     }
 
-    /// The candidates, or none if too few can be good for anything to be removed. While space is low, a purge is tried every few
-    /// seconds, so one that cannot succeed must read nothing.
-    fn worth_reading(&self) -> &[(Named, Integrity)] {
-        let maybe_good = self.candidates.iter().filter(|(_, integrity)| *integrity != Integrity::Corrupt);
-        if maybe_good.count() < self.retain { &[] } else { &self.candidates }
-    }
-
-    /// True if a snapshot counts without being read, after `kept` good ones that are newer. A corrupt one is read again and not
-    /// skipped, because a repair may have written a snapshot of the same name while the earlier purge was reading.
-    fn trusts(&self, integrity: Integrity, kept: usize) -> bool {
-        integrity == Integrity::Intact && kept >= self.reads
-    }
-
-    fn length_if_good(&self, snapshot: &Path, is_trusted: bool) -> Result<u64, StoreError> {
-        if !is_trusted {
-            load_within(&self.disk, snapshot, self.max_record, &mut NullSink)?;
-        }
+    fn length_if_good(&self, snapshot: &Path) -> Result<u64, StoreError> {
+        load_within(&self.disk, snapshot, self.max_record, &mut NullSink)?;
         length(&self.disk, snapshot)
     }
 }
 
 impl PurgePlan {
+    /// The snapshots that were found corrupt. One that could not be read is not among them, because the next attempt may succeed.
+    pub fn corrupt(&self) -> &[PathBuf] {
+        &self.corrupt
+    }
+
     /// The files to remove, in this order. `None` if there are too few good snapshots, or one of them has changed.
     fn unneeded<D: Disk>(&self, disk: &D, layout: &Layout) -> Result<Option<Vec<Unneeded>>, StoreError> {
-        let (Some((newest, _)), Some((oldest, _))) = (self.kept.first(), self.kept.last()) else {
+        if self.kept.is_empty() {
             return Ok(None);
-        };
-        let snapshots = files::list_snapshots(disk, layout)?;
+        }
+        let listing = Listing::read(disk, layout)?;
         for (named, len) in &self.kept {
-            if !snapshots.contains(named) || length(disk, &named.path)? != *len {
+            if !listing.snapshots.contains(named) || length(disk, &named.path)? != *len {
                 return Ok(None);
             }
         }
-        // A damaged snapshot that is newer than every good one stays: it proves that there was a history up to it.
-        let goes =
-            |s: &&Named| s.zxid < newest.zxid && !self.kept.iter().any(|(kept, _)| kept.path == s.path);
-        let logs = files::list_logs(disk, layout)?;
-        let old_snapshots = snapshots.iter().rev().filter(goes).map(|snapshot| (snapshot.zxid.0, snapshot));
-        let old_logs = chain::unneeded_after(&logs, oldest.zxid).iter().zip(logs.iter().skip(1));
-        let all = old_snapshots.chain(old_logs.map(|(log, next)| (next.zxid.0.saturating_sub(1), log)));
-        Ok(Some(all.map(|(until, named)| Unneeded { until, path: named.path.clone() }).collect()))
+        let kept: Vec<_> = self.kept.iter().map(|(named, _)| named.clone()).collect();
+        Ok(Some(listing.unneeded_beside(&kept)))
     }
 }
 
@@ -159,16 +172,12 @@ pub fn purge_directories<D: Disk>(
     retain: usize,
 ) -> Result<Vec<PathBuf>, StoreError> {
     let layout = Layout::new(cfg);
-    let snapshots = files::list_snapshots(disk, &layout)?;
-    let candidates = snapshots.into_iter().map(|named| (named, Integrity::Unread)).collect();
-    let retain = retain.max(MIN_RETAIN);
     let check = PurgeCheck {
         disk: disk.clone(),
         max_record: cfg.max_record,
-        retain,
-        reads: retain,
-        generation: 0,
-        candidates,
+        retain: retain.max(MIN_RETAIN),
+        begun: Moment::default(),
+        candidates: files::list_snapshots(disk, &layout)?,
     };
     let unneeded = check.verify()?.unneeded(disk, &layout)?.unwrap_or_default();
     let removed: Vec<_> = unneeded.into_iter().map(|file| file.path).collect();
@@ -189,30 +198,14 @@ impl<D: Disk> Store<D> {
     /// # Errors
     /// [`StoreError::OutOfUse`]; [`StoreError::Io`] if the directory cannot be listed.
     pub fn begin_purge(&self, retain: usize) -> Result<PurgeCheck<D>, StoreError> {
-        self.health.ready()?;
-        let mut candidates = Vec::new();
-        for named in files::list_snapshots(&self.disk, &self.layout)? {
-            if !self.snapshots.is_rejected(&named.path) {
-                let integrity = self.snapshots.integrity(&named.path);
-                candidates.push((named, integrity));
-            }
-        }
-        let retain = retain.max(MIN_RETAIN);
-        Ok(PurgeCheck {
-            disk: self.disk.clone(),
-            max_record: self.cfg.max_record,
-            retain,
-            reads: if candidates.len() > retain { retain } else { 0 },
-            generation: self.snapshots.generation(),
-            candidates,
-        })
+        Ok(self.purge_check(&self.listing()?, retain.max(MIN_RETAIN)))
     }
 
     /// As [`Self::begin_purge`], on a volume where the next snapshots fit only if `bytes` of old files go. `has_logs` says that the logs
     /// are on that volume too.
     ///
     /// Old files go only after a new snapshot, so that would be a deadlock. If it frees enough, this purge therefore gives up the oldest
-    /// snapshot before its successor is written. Two verified ones stay, so that one may still turn out damaged.
+    /// snapshot before its successor is written. Two verified ones stay.
     ///
     /// # Errors
     /// As [`Self::begin_purge`].
@@ -222,21 +215,44 @@ impl<D: Disk> Store<D> {
         bytes: u64,
         has_logs: bool,
     ) -> Result<PurgeCheck<D>, StoreError> {
-        let check = self.begin_purge(retain)?;
-        let count = check.candidates.len();
+        let (listing, retain) = (self.listing()?, retain.max(MIN_RETAIN));
+        let candidates = self.purge_candidates(&listing);
+        let count = candidates.len();
         // With more snapshots, the usual purge has something to remove.
-        if bytes == 0 || !(MIN_RETAIN..=check.retain).contains(&count) {
-            return Ok(check);
+        if bytes == 0 || count > retain {
+            return Ok(self.purge_check(&listing, retain));
         }
 
-        let ((oldest_kept, _), (oldest, _)) = (&check.candidates[count - 2], &check.candidates[count - 1]);
-        let logs = files::list_logs(&self.disk, &self.layout)?;
-        let older_logs = if has_logs { chain::unneeded_after(&logs, oldest_kept.zxid) } else { &[] };
-        let lengths = older_logs.iter().chain([oldest]).map(|file| length(&self.disk, &file.path));
-        if lengths.sum::<Result<u64, _>>()? < bytes {
-            return Ok(check);
+        // The corrupt snapshots alone may free enough, and then each good one stays.
+        for fewer in (FEWEST_ON_A_FULL_VOLUME..=count).rev().take(2) {
+            let unneeded = listing.unneeded_at_best(&candidates, fewer);
+            let on_volume = unneeded.iter().filter(|file| has_logs || !file.is_log);
+            if on_volume.map(|file| length(&self.disk, &file.path)).sum::<Result<u64, _>>()? >= bytes {
+                return Ok(self.purge_check(&listing, fewer));
+            }
         }
-        Ok(PurgeCheck { retain: count - 1, reads: count - 1, ..check })
+        Ok(self.purge_check(&listing, retain))
+    }
+
+    fn listing(&self) -> Result<Listing, StoreError> {
+        self.health.ready()?;
+        Listing::read(&self.disk, &self.layout)
+    }
+
+    /// The snapshots that may be good, newest first.
+    fn purge_candidates(&self, listing: &Listing) -> Vec<Named> {
+        let is_bad = |path| self.snapshots.is_rejected(path) || self.snapshots.is_corrupt(path);
+        listing.snapshots.iter().filter(|named| !is_bad(&named.path)).cloned().collect()
+    }
+
+    fn purge_check(&self, listing: &Listing, retain: usize) -> PurgeCheck<D> {
+        let mut candidates = self.purge_candidates(listing);
+        // While space is low, a purge is tried every few seconds, so one that can remove nothing must read nothing.
+        if listing.unneeded_at_best(&candidates, retain).is_empty() {
+            candidates.clear();
+        }
+        let begun = Moment { generation: self.snapshots.generation(), accepted: self.snapshots.accepted() };
+        PurgeCheck { disk: self.disk.clone(), max_record: self.cfg.max_record, retain, begun, candidates }
     }
 
     /// Removes what `plan` does not need, and returns the removed files: none if history was cut or replaced meanwhile, or
@@ -273,16 +289,19 @@ impl<D: Disk> Store<D> {
         if enough() {
             return Ok(Vec::new());
         }
-        let check = PurgeCheck { retain: 1, reads: 1, ..self.begin_purge(MIN_RETAIN)? };
+        let check = self.purge_check(&self.listing()?, 1);
         self.finish_purge_until(check.verify()?, enough)
     }
 
     fn accept_plan(&mut self, plan: PurgePlan) -> Result<Option<Vec<Unneeded>>, StoreError> {
         self.health.ready()?;
-        if plan.generation != self.snapshots.generation() {
+        if plan.begun.generation != self.snapshots.generation() {
             return Ok(None);
         }
-        plan.corrupt.iter().for_each(|path| self.snapshots.mark_corrupt(path.clone()));
+        // A snapshot that was written meanwhile may have replaced a corrupt one of the same name.
+        if plan.begun.accepted == self.snapshots.accepted() {
+            plan.corrupt.iter().for_each(|path| self.snapshots.mark_corrupt(path.clone()));
+        }
         let Some(unneeded) = plan.unneeded(&self.disk, &self.layout)? else { return Ok(None) };
         plan.kept.into_iter().for_each(|(named, _)| self.snapshots.accept(named.path));
         Ok(Some(unneeded))

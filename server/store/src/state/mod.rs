@@ -14,4 +14,4 @@ pub(crate) use epochs::Epochs;
 pub(crate) use health::Health;
 pub(crate) use history_markers::HistoryMarkers;
 pub(crate) use inherited::{Inherited, Synced};
-pub(crate) use snapshots::{Integrity, KnownSnapshots};
+pub(crate) use snapshots::KnownSnapshots;

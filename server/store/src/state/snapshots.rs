@@ -6,14 +6,6 @@ use std::path::{Path, PathBuf};
 
 use crate::names::snapshot_zxid;
 
-/// What this process found when it last wrote or read a snapshot.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Integrity {
-    Unread,
-    Intact,
-    Corrupt,
-}
-
 #[derive(Debug, Default)]
 pub(crate) struct KnownSnapshots {
     /// This process wrote or read them completely. One that turns out corrupt later stays here, so that the scrub still finds it.
@@ -23,6 +15,7 @@ pub(crate) struct KnownSnapshots {
     /// A purge has found them corrupt. Only later purges use that: a recovery judges each file itself.
     corrupt: BTreeSet<PathBuf>,
     generation: u64,
+    accepted: u64,
 }
 
 impl KnownSnapshots {
@@ -40,14 +33,13 @@ impl KnownSnapshots {
         *self = Self { generation: self.generation + 1, ..Self::default() };
     }
 
-    pub(crate) fn integrity(&self, path: &Path) -> Integrity {
-        if self.corrupt.contains(path) {
-            Integrity::Corrupt
-        } else if self.verified.contains(path) {
-            Integrity::Intact
-        } else {
-            Integrity::Unread
-        }
+    /// Within a generation, this number rises with each snapshot that is written or read completely.
+    pub(crate) const fn accepted(&self) -> u64 {
+        self.accepted
+    }
+
+    pub(crate) fn is_corrupt(&self, path: &Path) -> bool {
+        self.corrupt.contains(path)
     }
 
     pub(crate) fn is_rejected(&self, path: &Path) -> bool {
@@ -63,6 +55,7 @@ impl KnownSnapshots {
         self.rejected.remove(&path);
         self.corrupt.remove(&path);
         self.verified.insert(path);
+        self.accepted += 1;
     }
 
     pub(crate) fn reject(&mut self, path: PathBuf) {

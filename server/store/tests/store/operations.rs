@@ -222,14 +222,11 @@ fn a_purge_keeps_three_good_snapshots_and_every_log_they_need() {
 /// The fault: `zk-server purge` failed if the member synchronized at that moment.
 #[test]
 fn a_purge_removes_nothing_if_a_snapshot_goes_before_it_is_verified() {
-    for in_haste in [false, true] {
-        let (_, mut store) = history();
-        snapshot(&mut store, zxid(1, 14));
-        let check = store.begin_purge(3).expect("begin");
-        store.truncate(zxid(1, 7)).expect("truncate");
-        let plan = if in_haste { check.in_haste() } else { check }.verify().expect("verify");
-        assert!(store.finish_purge(plan).expect("finish").is_empty());
-    }
+    let (_, mut store) = history();
+    snapshot(&mut store, zxid(1, 14));
+    let check = store.begin_purge(3).expect("begin");
+    store.truncate(zxid(1, 7)).expect("truncate");
+    assert!(store.finish_purge(check.verify().expect("verify")).expect("finish").is_empty());
 }
 
 /// The fault: whole snapshots were read between two writes.
@@ -262,8 +259,8 @@ fn a_purge_is_verified_beside_the_store_and_removes_only_if_what_was_verified_is
     assert_eq!(store.finish_purge(plan).expect("finish"), nothing, "one is another");
 }
 
-/// Four snapshots, of which any two but the first are too large for a quick check.
-fn large_snapshots() -> MemDisk {
+/// Four snapshots, and the store that has written them. Any two but the first are too large for a quick check.
+fn large_snapshots() -> (MemDisk, Store<MemDisk>) {
     let disk = MemDisk::new();
     let (mut store, _) = recovered(&disk);
     snapshot(&mut store, Zxid::ZERO);
@@ -273,48 +270,62 @@ fn large_snapshots() -> MemDisk {
         large.nodes[1].data = Some(vec![7; 600_000].into());
         store.write_snapshot(&large, zxid(1, counter)).expect("snapshot");
     }
-    disk
+    (disk, store)
 }
 
 #[test]
-fn a_purge_reads_no_snapshot_while_there_are_fewer_than_it_keeps() {
-    // A new process has read only the newest snapshot.
-    let (mut store, _) = recovered(&large_snapshots());
-    assert!(!store.begin_purge(4).expect("begin").is_quick(), "four are enough, so the older ones are read");
-    assert!(store.begin_purge(5).expect("begin").is_quick());
-    assert!(store.purge(5).expect("purge").is_empty());
-}
-
-#[test]
-fn a_purge_that_a_corrupt_snapshot_has_stopped_reads_again_only_when_there_are_enough_others() {
-    let disk = large_snapshots();
-    flip(&disk, "snapshot.100000001", 40);
-    let (mut store, _) = recovered(&disk);
-    assert!(store.purge(4).expect("purge").is_empty());
-    assert!(store.begin_purge(4).expect("begin").is_quick());
-
-    log(&mut store, 1, 4..=4);
-    snapshot(&mut store, zxid(1, 4));
-    assert_eq!(store.purge(4).expect("purge"), [path("snapshot.100000001")]);
-}
-
-#[test]
-fn a_purge_in_haste_trusts_no_snapshot_that_an_earlier_purge_found_corrupt() {
-    let disk = MemDisk::new();
-    let (mut store, _) = recovered(&disk);
-    snapshot(&mut store, Zxid::ZERO);
-    for counter in 1..=3 {
-        log(&mut store, 1, counter..=counter);
-        snapshot(&mut store, zxid(1, counter));
+fn a_purge_reads_no_snapshot_while_it_has_nothing_to_remove() {
+    let (mut store, _) = recovered(&large_snapshots().0);
+    assert!(!store.begin_purge(3).expect("begin").is_quick(), "one can go, so the others are read");
+    for retain in [4, 5] {
+        assert!(store.begin_purge(retain).expect("begin").is_quick(), "{retain} are kept");
+        assert!(store.purge(retain).expect("purge").is_empty());
     }
-    let corrupt = ["snapshot.100000001", "snapshot.100000002"];
-    corrupt.iter().for_each(|name| flip(&disk, name, 40));
+}
+
+#[test]
+fn a_purge_that_corrupt_snapshots_have_stopped_reads_again_only_when_it_can_remove_one() {
+    let (newest, older) = (["snapshot.100000003"].as_slice(), ["snapshot.100000001", "snapshot.100000002"]);
+    for corrupt in [newest, &older] {
+        let (disk, mut store) = large_snapshots();
+        for name in corrupt {
+            flip(&disk, name, 40);
+        }
+        assert!(store.purge(3).expect("purge").is_empty());
+        assert!(store.begin_purge(3).expect("begin").is_quick(), "{corrupt:?}");
+
+        log(&mut store, 1, 4..=4);
+        snapshot(&mut store, zxid(1, 4));
+        let removed = store.purge(3).expect("purge");
+        assert!(corrupt.iter().all(|name| removed.contains(&path(name))), "{removed:?}");
+    }
+}
+
+#[test]
+fn a_purge_trusts_no_snapshot_just_because_this_process_wrote_it() {
+    let (disk, mut store) = large_snapshots();
+    flip(&disk, "snapshot.100000002", 40);
+    assert_eq!(store.purge(3).expect("purge"), [path("snapshot.100000002")]);
+}
+
+#[test]
+fn a_corrupt_newest_snapshot_does_not_keep_a_purge_from_making_room_for_the_next() {
+    let (disk, mut store) = large_snapshots();
+    flip(&disk, "snapshot.100000003", 40);
     assert!(store.purge(3).expect("purge").is_empty());
 
-    log(&mut store, 1, 4..=4);
-    snapshot(&mut store, zxid(1, 4));
-    let plan = store.begin_purge(3).expect("begin").in_haste().verify().expect("verify");
-    assert_eq!(store.finish_purge(plan).expect("finish"), corrupt.map(path));
+    let plan = store.begin_purge_for_snapshot(3, 1, true).expect("begin").verify().expect("verify");
+    assert_eq!(store.finish_purge(plan).expect("finish"), [path("snapshot.0")]);
+}
+
+#[test]
+fn a_snapshot_that_replaces_a_corrupt_one_during_a_purge_counts_as_good() {
+    let (disk, mut store) = large_snapshots();
+    flip(&disk, "snapshot.100000003", 40);
+    let plan = store.begin_purge(3).expect("begin").verify().expect("verify");
+    snapshot(&mut store, zxid(1, 3));
+    assert!(store.finish_purge(plan).expect("finish").is_empty());
+    assert_eq!(store.purge(3).expect("purge"), [path("snapshot.0")]);
 }
 
 #[test]
