@@ -9,6 +9,7 @@ Needs root, what `tests/harness/setup.sh newest` installs, and E2E_KUBERNETES=ne
 """
 
 import argparse
+import base64
 import http.client
 import json
 import math
@@ -16,6 +17,7 @@ import os
 import queue
 import re
 import signal
+import socket
 import socketserver
 import ssl
 import subprocess
@@ -41,6 +43,8 @@ VOTERS = 3
 # Addresses of pods: all of them are local in the script's own network namespace.
 PODS = "10.250.0.0/16"
 MEMBER_PORT = 8080
+# The first byte of a connection with TLS.
+TLS_HANDSHAKE = b"\x16"
 NODE = "simulated"
 OPERATOR = "zk-operator"
 ZKE = "/apis/zkensemble.dev/v1alpha1/namespaces/default/zkensembles"
@@ -106,15 +110,40 @@ def address_of(pod: str) -> str:
     return f"10.250.{number // 64}.{number % 64 * 4 + ordinal}"
 
 
+def ensemble_at(address: str) -> str:
+    """The name of the ensemble whose pod has this address."""
+    high, low = map(int, address.split(".")[2:])
+    return f"zoo-{high * 64 + low // 4}"
+
+
 class Members(socketserver.ThreadingTCPServer):
     """Answers for every pod, at its address. The first voter leads until it is asked to resign."""
 
     allow_reuse_address, daemon_threads, request_queue_size = True, True, 1024
 
-    def __init__(self) -> None:
+    def __init__(self, api: Api) -> None:
         super().__init__(("0.0.0.0", MEMBER_PORT), Member)  # noqa: S104 it needs every address of PODS
+        self.api = api
+        # The addresses of the members that the operator has allowed to repair themselves.
+        self.healing: set[str] = set()
         self.leaders: dict[tuple[str, int], int] = {}
         self.boots: dict[str, str] = {}
+
+    def finish_request(self, request: Any, client_address: Any) -> None:
+        # The operator reads a member's status in plain text, and sends actions to the same port with TLS.
+        if request.recv(1, socket.MSG_PEEK) == TLS_HANDSHAKE:
+            request = self.tls_of(ensemble_at(request.getsockname()[0])).wrap_socket(request, server_side=True)
+        with request:
+            super().finish_request(request, client_address)
+
+    def tls_of(self, ensemble: str) -> ssl.SSLContext:
+        """Shows the certificate that the operator has issued for the members of `ensemble`."""
+        files = json.loads(self.api.call("GET", f"/api/v1/namespaces/default/secrets/{ensemble}.tls-acts"))["data"]
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        with tempfile.NamedTemporaryFile() as pem:
+            Path(pem.name).write_bytes(b"\n".join(base64.b64decode(files[name]) for name in ("tls.key", "tls.crt")))
+            context.load_cert_chain(pem.name)
+        return context
 
     def handle_error(self, request: Any, client_address: Any) -> None:
         # The end of the operator resets its connections.
@@ -133,7 +162,7 @@ class Member(BaseHTTPRequestHandler):
         leader = self.server.leaders.get(group, 1)
         self.answer({
             **STATUS, "boot_id": self.server.boots.get(address, ""), "my_id": own, "role": "leader" if own == leader else "follower",
-            "leader_id": leader, "synced_voters": STATUS["voters"] if own == leader else [],
+            "leader_id": leader, "synced_voters": STATUS["voters"] if own == leader else [], "heals_alone": address in self.server.healing,
         })  # fmt: skip
 
     def do_POST(self) -> None:
@@ -142,6 +171,8 @@ class Member(BaseHTTPRequestHandler):
         group = (address.rpartition(".")[0], int(address.rpartition(".")[2]) // 4)
         if self.path == "/acts/resign":
             self.server.leaders[group] = body.get("successor") or 2
+        elif self.path == "/acts/heal" and body["alone"]:
+            self.server.healing.add(address)
         self.answer({})
 
     def answer(self, body: object) -> None:
@@ -262,8 +293,10 @@ def waiting(api: Api) -> dict[str, str]:
     """What keeps ensembles from being ready, by their names."""
     found = {}
     for item in json.loads(api.call("GET", ZKE))["items"]:
-        conditions = {c["type"]: c for c in item.get("status", {}).get("conditions", [])}
-        if conditions.get("Ready", {}).get("status") != "True":
+        status = item.get("status", {})
+        conditions = {c["type"]: c for c in status.get("conditions", [])}
+        # An operator that repeats a refused step is not idle.
+        if conditions.get("Ready", {}).get("status") != "True" or status.get("refusal"):
             found[item["metadata"]["name"]] = conditions.get("Progressing", {}).get("message", "no status")
     return found
 
@@ -310,7 +343,7 @@ def report_stuck(options: argparse.Namespace, api: Api) -> None:
 def measure(options: argparse.Namespace, folder: Path, kubeconfig: str) -> None:
     api = Api(kubeconfig)
     subprocess.run([CLUSTER, "kubectl", "apply", "--server-side", "-f", REPO / "crds/zkensembles.yaml"], check=True, stdout=subprocess.DEVNULL)
-    members = Members()
+    members = Members(api)
     threading.Thread(target=members.serve_forever, daemon=True).start()
     node(api)
     kubelet = Kubelet(api, members)
