@@ -155,7 +155,7 @@ resources:
   # What the container may use at most.
   limits:
     # The kernel kills the operator if it uses more memory.
-    memory: 256Mi
+    memory: 512Mi
 
 # Security context of the operator's pod.
 podSecurityContext:

@@ -489,7 +489,7 @@ spec:
               port: metrics
           resources:
             limits:
-              memory: 256Mi
+              memory: 512Mi
             requests:
               cpu: 50m
               memory: 64Mi
