@@ -56,7 +56,7 @@ pub fn print(config: &Config, as_json: bool, out: &mut dyn Write) -> anyhow::Res
             "port": address.port,
             "tls": secure,
             "mode": name,
-            "secret_session_passwords": state.and_then(|state| state.secret_session_passwords),
+            "secret_session_passwords": state.map(|state| state.secret_session_passwords),
             "error": error,
         });
         writeln!(out, "{answer}")?;

@@ -57,8 +57,9 @@ fn unchecked_members(query: &MemberQuery<'_>, loads: &[TimedAnswer<'_, Load>]) -
     for load in loads {
         let is_synced = query.states.iter().any(|state| state.id == load.id && state.value.synced);
         let gap = match load.value.coverage {
-            Coverage::Unknown => "cannot tell how its clients connect, because it is too old: upgrade it",
-            Coverage::Cut => "has left out clients, because too many have come and gone: lower --interval",
+            Coverage::Cut | Coverage::Unknown => {
+                "has left out clients, because too many have come and gone: lower --interval"
+            }
             // In an outage, no client is connected.
             Coverage::All if !is_synced => "does not serve, so its clients may be waiting to connect",
             Coverage::All => {
@@ -148,7 +149,8 @@ mod tests {
         // Both answers ignore the fields of the other one.
         let answer = json!({ "Ok": {
             "id": 1, "role": "follower", "synced": synced, "takes_clients": synced, "members": members, "connections": 0, "clock_ms": 0,
-            "uptime_ms": 0, "absences": [], "millis": 1, "clients": [], "paths": [], "tenants": [], "coverage": coverage,
+            "uptime_ms": 0, "absences": [], "millis": 1, "clients": [], "paths": [], "tenants": [], "shares": [], "coverage": coverage,
+            "secret_session_passwords": true, "latency": zk_member_api::latency::Latency::default(),
         }});
         let member =
             Member::new("zoo-0".to_owned(), Some(1), async move |_| Ok(Bytes::from(answer.to_string())));

@@ -9,9 +9,9 @@ use crate::show::{self, CommandReport};
 
 pub(crate) fn report(query: &MemberQuery<'_>) -> CommandReport {
     let serving = query.states.iter().filter(|state| state.value.synced);
-    let measured = serving.filter_map(|state| {
-        let (role, latency) = (state.value.role, state.value.latency.as_ref()?);
-        Some(Measured { id: state.id, votes: role != Role::Observer, leads: role == Role::Leader, latency })
+    let measured = serving.map(|state| {
+        let (role, latency) = (state.value.role, &state.value.latency);
+        Measured { id: state.id, votes: role != Role::Observer, leads: role == Role::Leader, latency }
     });
     let measured: Vec<_> = measured.collect();
 

@@ -86,7 +86,7 @@ impl<Id> ServerStatus<Id> {
             ("DiskPressure", self.disk_pressure()),
             ("DiskFull", self.refuses_for_full_disk()),
             ("MemoryFull", self.leads() && self.memory.full),
-            ("WritesSlow", self.latency.as_ref().is_some_and(|latency| latency.is_slow)),
+            ("WritesSlow", self.latency.is_slow),
         ]
     }
 

@@ -45,7 +45,6 @@ pub struct ServerStatus<Id = i64> {
     /// Whether it has caught up with the leader and serves.
     pub synced: bool,
     /// Whether it has no leader, and serves clients that accept read-only mode.
-    #[serde(default)]
     pub read_only: bool,
     /// Voters in the configuration that it has.
     pub voters: Vec<Id>,
@@ -144,18 +143,16 @@ pub struct ServerStatus<Id = i64> {
     pub client_port: u16,
     /// Sessions of the ensemble that it knows.
     pub sessions: u64,
-    /// Whether a new session gets a secret password, and cannot be resumed with Java's. None for a server of 0.4.0.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub secret_session_passwords: Option<bool>,
+    /// Whether a new session gets a secret password, and cannot be resumed with Java's.
+    pub secret_session_passwords: bool,
     /// Whether its tree has records of chroots, which `/operator/chroots` lists.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_chroots: bool,
     /// Whether its tree has the shares of tenants.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_shares: bool,
-    /// How long its writes have recently taken, and what may explain that. None for a server of 0.4.0.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub latency: Option<Latency>,
+    /// How long its writes have recently taken, and what may explain that.
+    pub latency: Latency,
     /// Client connections.
     pub connections: u64,
     /// Client requests in progress.
@@ -169,20 +166,6 @@ impl<Id> ServerStatus<Id> {
     /// lost writes.
     pub fn kept_histories(&self) -> impl Iterator<Item = &str> {
         self.set_aside.iter().map(|item| item.name.as_str()).filter(|name| name.starts_with("kept-"))
-    }
-
-    /// The status as a server sends it. That adds the field `kept_histories`, which operator 0.4.0 and users' scripts read.
-    pub fn answer(&self) -> impl Serialize
-    where
-        Id: Serialize,
-    {
-        #[derive(Serialize)]
-        struct Answer<'a, Id> {
-            #[serde(flatten)]
-            status: &'a ServerStatus<Id>,
-            kept_histories: Vec<&'a str>,
-        }
-        Answer { status: self, kept_histories: self.kept_histories().collect() }
     }
 }
 

@@ -1,7 +1,7 @@
 //! Which versions of zk-server keep this contract.
 
 /// The oldest version of zk-server whose answers this crate reads.
-pub const OLDEST_SERVER: &str = "0.4.0";
+pub const OLDEST_SERVER: &str = "0.5.0";
 
 /// Whether `version`, as a server reports it or as the tag of an image, is below [`OLDEST_SERVER`]. False for a text that is no
 /// version, such as `latest`.
@@ -21,10 +21,10 @@ mod tests {
 
     #[test]
     fn versions_are_compared_as_numbers_and_other_tags_pass() {
-        for version in ["0.1.0", "0.3.9-rc.1", "v0.3"] {
+        for version in ["0.1.0", "0.4.9-rc.1", "v0.4"] {
             assert!(is_too_old(version), "{version}");
         }
-        for version in ["0.4.0", "0.4.0-1a2b3c", "0.10.0", "1.0.0", "latest", "0", ""] {
+        for version in ["0.5.0", "0.5.0-1a2b3c", "0.10.0", "1.0.0", "latest", "0", ""] {
             assert!(!is_too_old(version), "{version}");
         }
     }

@@ -49,7 +49,7 @@ fn resync_status(resync: &Resync, wall_ms: i64) -> ResyncReport {
 
 /// The answer, from data that [`Admin::status_with_disk`] has just read.
 pub(super) fn member(admin: &Admin, peer_status: &PeerStatus) -> Value {
-    serde_json::to_value(server_status(admin, peer_status).answer())
+    serde_json::to_value(server_status(admin, peer_status))
         .unwrap_or_else(|failure| json!({ "error": failure.to_string() }))
 }
 
@@ -116,10 +116,10 @@ pub(super) fn server_status(admin: &Admin, peer_status: &PeerStatus) -> ServerSt
         synchronization: admin.record.synchronization(),
         reload: admin.config.live.get().reload_status.clone(),
         users_refused_at: admin.config.sasl.refused_at.read().clone(),
-        secret_session_passwords: Some(admin.has_secret_session_passwords()),
+        secret_session_passwords: admin.has_secret_session_passwords(),
         has_chroots: records(&admin.tree()).next().is_some(),
         has_shares: admin.tree().shares().next().is_some(),
-        latency: Some(admin.latency()),
+        latency: admin.latency(),
         heals_alone: admin.shared.heals_alone.load(Ordering::Relaxed),
         zone: admin.config.peer.rules.keeper_extensions.then(|| admin.shared.zone.read().to_string()),
         keeper_flags_off: flags_off.map(str::to_owned),

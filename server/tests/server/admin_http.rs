@@ -45,7 +45,7 @@ fn member_tells_every_field_with_the_epochs_and_the_disk_read_anew() {
     let server_status = member.server_status().expect("status");
     let fields = "absences accepted_epoch accepted_epoch_disk boot_id clean_marker client_port command config config_version connections \
                   current_epoch current_epoch_disk data_error digest_mismatches digests disk_free_bytes disk_full disk_reserve disk_slow disk_stale \
-                  disk_state disk_total_bytes diverged doubt draining epoch_files_error epochs error fence_reason fenced following heals_alone inodes_free kept_histories last_fault latency \
+                  disk_state disk_total_bytes diverged doubt draining epoch_files_error epochs error fence_reason fenced following heals_alone inodes_free last_fault latency \
                   leader_id memory my_id no_history observers outstanding promised read_only reload resync role secret_session_passwords self_check sessions set_aside \
                   sync_queue_depth synced synced_observers synced_voters synchronization trusted uptime_ms version voters zone zxid_appended \
                   zxid_applied zxid_committed zxid_logged";

@@ -42,7 +42,7 @@ impl Inquiries {
             members.map(|(id, _)| observed.layout.address(ensemble.name(), *id).name).collect()
         };
         let full = pods_with(|status| status.leads() && status.memory.full).pop();
-        let flooded = pods_with(|status| status.latency.as_ref().is_some_and(|latency| latency.is_flooded));
+        let flooded = pods_with(|status| status.latency.is_flooded);
 
         if let Some(ended) = self.running.take_if(|task| task.is_finished()) {
             self.latest = ended.now_or_never().and_then(Result::ok).unwrap_or_default();

@@ -208,7 +208,7 @@ async fn a_member_on_a_tainted_node_is_tied_unless_its_volume_can_leave() {
     assert_eq!(Vec::from_iter(observation.observed.volume_limits.tied), [MemberId(1), MemberId(3)]);
 }
 
-/// The way from any version without the operator 0.4.0 in between: the user deletes the StatefulSets.
+/// The way from any version without another operator in between: the user deletes the StatefulSets.
 #[tokio::test]
 async fn a_set_on_hold_keeps_its_template_and_can_be_deleted_without_its_pvcs() {
     const SET: &str = "/apis/apps/v1/namespaces/n/statefulsets/zoo";

@@ -13,7 +13,7 @@ fn path(name: &str) -> String {
     format!("{POLICIES}/{name}")
 }
 
-/// An ensemble with a status of 0.4.0.
+/// An ensemble whose stored status has no record of a policy.
 fn upgraded(api: &FakeApi, spec: &str) -> ZkEnsemble {
     let mut zoo = api.ensemble("zoo", spec);
     zoo.status =
@@ -151,9 +151,9 @@ async fn a_migration_opens_the_election_port_only_for_an_old_server_with_a_highe
 
 #[tokio::test]
 async fn the_status_lists_what_the_spec_leaves_open() {
-    let all = "all ports to any address, clients without authentication, clients without TLS, members without TLS, \
-        guessable session passwords";
-    let closed = "tls: { client: { secretName: c, plaintext: false }, quorum: { secretName: q } }, secretSessionPasswords: true";
+    let all =
+        "all ports to any address, clients without authentication, clients without TLS, members without TLS";
+    let closed = "tls: { client: { secretName: c, plaintext: false }, quorum: { secretName: q } }";
     for (spec, open) in
         [("networkPolicy: { mode: Disabled }, tls: { quorum: { enabled: false } }", all), (closed, "")]
     {

@@ -16,8 +16,8 @@ use super::{Ensemble, LastCopy, MemberMemory, PlannerMemory, Reported, RolloutMe
 use crate::membership::{MemberId, Membership};
 use crate::revision::Revision;
 
-/// The hashes of the templates for which this operator cannot compute revisions. The oldest builds recorded no hash.
-const UNKNOWN_TEMPLATES: [&str; 2] = ["287d86daca", "8636129579"];
+/// The hashes of the templates that this operator cannot keep, whatever the tag of their image. The oldest builds recorded no hash.
+const UNKNOWN_TEMPLATES: [&str; 3] = ["287d86daca", "8636129579", "391768c4b9"];
 
 impl From<&ZkEnsemble> for Ensemble {
     fn from(stored: &ZkEnsemble) -> Self {

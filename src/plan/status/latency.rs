@@ -14,7 +14,7 @@ pub(super) fn fault(context: &ReconcileContext<'_>) -> Option<Fault> {
     let measured = joined.filter_map(|member| {
         let status = member.server_status()?;
         let id = member.id.0.cast_signed();
-        Some(Measured { id, votes: member.voter, leads: status.leads(), latency: status.latency.as_ref()? })
+        Some(Measured { id, votes: member.voter, leads: status.leads(), latency: &status.latency })
     });
 
     let slowness = Slowness::of(&measured.collect::<Vec<_>>(), view.membership.quorum())?;

@@ -61,10 +61,9 @@ pub(super) fn row(context: &ReconcileContext<'_>, member: &MemberView<'_>) -> Me
     // A member reports `promised` only from the damage of its data until it has a leader's: it is what it had acknowledged.
     row.acknowledged = server.promised.map(|position| position.zxid.to_string());
     row.resync = server.resync.as_ref().map(|resync| format!("{:?}", resync.phase));
-    if let Some(latency) = &server.latency {
-        (row.write_latency_ms, row.fsync_ms, row.connections) =
-            (latency.write_ms, latency.fsync_ms, Some(latency.clients));
-    }
+    row.write_latency_ms = server.latency.write_ms;
+    row.fsync_ms = server.latency.fsync_ms;
+    row.connections = Some(server.latency.clients);
     // A member without a history reports a negative zxid.
     if server.zxid_logged.0 >= 0 {
         row.zxid = Some(server.zxid_logged.to_string());

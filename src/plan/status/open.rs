@@ -37,27 +37,9 @@ pub(super) fn list(context: &ReconcileContext<'_>, access: &Access) -> Vec<Strin
 
 /// Whether a member gives new sessions the passwords of Java ZooKeeper, or accepts those for them.
 fn gives_guessable_passwords(context: &ReconcileContext<'_>) -> bool {
-    let wanted = TransitionStage::wanted(context.ensemble).sessions;
-    let mut has_answer = false;
-    for member in context.observed.members.values() {
-        let Some(server_status) = &member.server_status else { continue };
-        has_answer = true;
-
-        let is_guessable = match server_status.secret_session_passwords {
-            // A member with a new disk gets the secret before it serves.
-            Some(is_secret) => !is_secret && server_status.synced,
-            // A server of 0.4.0 has only the operator's secret.
-            None => {
-                [TransitionStage::of(&member.revision).sessions, wanted] != [TransitionLevel::Required; 2]
-            }
-        };
-        if is_guessable {
-            return true;
-        }
-    }
-
-    // Without any answer, the servers may be of 0.4.0.
-    !has_answer && wanted != TransitionLevel::Required
+    let mut answers = context.observed.members.values().filter_map(|member| member.server_status.as_ref());
+    // A member with a new disk gets the secret before it serves.
+    answers.any(|server_status| server_status.synced && !server_status.secret_session_passwords)
 }
 
 /// Members on one machine listen only on its loopback address.

@@ -14,7 +14,7 @@ fn status_with(fake: &mut Fake, figures: &Latency) -> ZkEnsembleStatus {
     let mut observed = fake.observe();
     for (id, member) in &mut observed.members {
         let own = if *id == MemberId(2) { figures.clone() } else { Latency::default() };
-        member.server_status.as_mut().expect("it answers").latency = Some(own);
+        member.server_status.as_mut().expect("it answers").latency = own;
     }
     plan(&fake.ensemble, &observed, fake.now).status
 }

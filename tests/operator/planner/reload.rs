@@ -45,7 +45,7 @@ fn servers_that_do_not_reload_a_key_get_it_by_a_rollout() {
         all_server_statuses(observed)
             .for_each(|server_status| drop(server_status.reload.settings.remove("maxClientCnxns")))
     });
-    fake.spec().version = Some("0.4.9".to_owned());
+    fake.spec().version = Some("0.5.9".to_owned());
     for limit in ["200", "300"] {
         fake.log.clear();
         fake.limit_connections(limit);

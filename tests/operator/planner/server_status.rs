@@ -6,7 +6,7 @@ use zk_plan::{
     SelfCheck, ServerStatus, Zxid,
 };
 
-const ANSWER: &str = r#"{"command":"member","error":null,"version":"0.4.0","boot_id":"a1","my_id":1,"role":"leader",
+const ANSWER: &str = r#"{"command":"member","error":null,"version":"0.5.0","boot_id":"a1","my_id":1,"role":"leader",
 "leader_id":1,"accepted_epoch":3,"current_epoch":3,"accepted_epoch_disk":3,"current_epoch_disk":3,
 "epoch_files_error":null,"zxid_logged":"0x300000004","zxid_committed":"0x300000004","zxid_applied":"0x300000004",
 "synced":true,"voters":[1,2,3],"observers":[],"synced_voters":[1,2,3],"synced_observers":[],"sync_queue_depth":0,
@@ -17,6 +17,7 @@ const ANSWER: &str = r#"{"command":"member","error":null,"version":"0.4.0","boot
 "resync":{"phase":"Done","decided_ms_ago":7,"quarantine":"quarantine-1","error":null},"clean_marker":null,
 "zxid_appended":"0x300000004","disk_slow":false,"diverged":false,"trusted":false,"set_aside":[],"epochs":[],"following":false,
 "memory":{"limit_bytes":9,"data_bytes":1,"data_max_bytes":5,"full":false},"heals_alone":false,"absences":[],
+"read_only":false,"secret_session_passwords":true,"latency":LATENCY,
 "reload":{"settings":{},"needs_restart":[],"refused_at":null},"uptime_ms":1,"client_port":2181,"sessions":3,"connections":3,"outstanding":0,"a_field_of_tomorrow":{"x":[1]}}"#;
 
 /// Fault: `checked_ms_ago` is null until a member first checked its files, and the whole answer counted for nothing.
@@ -145,11 +146,11 @@ async fn a_probe_brings_the_server_status_over_http() {
 
 #[tokio::test]
 async fn an_old_server_is_known_by_its_version_whatever_its_answer_lacks() {
-    let answer = r#"{"version":"0.3.0"}"#;
+    let answer = r#"{"version":"0.4.0"}"#;
     let port = serve(format!("HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{answer}", answer.len())).await;
     let error = zk_probe::member("127.0.0.1", port).await;
     assert!(
-        matches!(&error, Err(zk_probe::ProbeError::TooOld { version, .. }) if version == "0.3.0"),
+        matches!(&error, Err(zk_probe::ProbeError::TooOld { version, .. }) if version == "0.4.0"),
         "{error:?}"
     );
 }

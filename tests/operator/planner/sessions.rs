@@ -68,13 +68,8 @@ fn the_status_calls_passwords_guessable_only_while_a_member_gives_out_javas() {
     let is_listed =
         |fake: &mut Fake| fake.pass().status.open.iter().any(|open| open.contains("session passwords"));
     let mut fake = Fake::settled(ensemble(3, 0));
-    assert!(is_listed(&mut fake), "servers of 0.4.0 do not have the field");
-
-    for member in fake.members.values_mut() {
-        member.lie = Some(|server_status| server_status.secret_session_passwords = Some(true));
-    }
     assert!(!is_listed(&mut fake));
 
-    fake.member(2).lie = Some(|server_status| server_status.secret_session_passwords = Some(false));
+    fake.member(2).lie = Some(|server_status| server_status.secret_session_passwords = false);
     assert!(is_listed(&mut fake));
 }

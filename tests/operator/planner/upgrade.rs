@@ -15,7 +15,7 @@ fn earlier() -> (Fake, Revision) {
 
 fn earlier_at(stage: TransitionStage) -> (Fake, Revision) {
     let mut fake = Fake::settled(ensemble(3, 1));
-    let release = Release::recorded("0.4.9-0123456789");
+    let release = Release::recorded("0.5.9-0123456789");
     let old = Revision::by(&release, &Ensemble::from(&fake.ensemble), stage);
     fake.members.values_mut().for_each(|member| member.revision = old.clone());
     fake.joined.insert(old.clone());
@@ -120,13 +120,13 @@ fn the_wait_of_an_unhealthy_ensemble_names_the_command_that_ends_it() {
 
 /// Fault: a new default changed these revisions too. All ensembles seemed edited and restarted at once, pinned ones included.
 #[test]
-fn the_revisions_of_0_4_0_stay_the_same() {
-    let release = Release::recorded("0.4.0-391768c4b9");
+fn the_revisions_of_0_5_0_stay_the_same() {
+    let release = Release::recorded("0.5.0-c866a12961");
     let protected =
         "tls: { client: { secretName: certs }, quorum: { secretName: certs } }, auth: { secretName: users }";
-    let tuned = "version: 0.4.0, config: { tickTime: '500' }, resources: { limits: { memory: 1Gi } }, \
+    let tuned = "version: 0.5.0, config: { tickTime: '500' }, resources: { limits: { memory: 1Gi } }, \
                  podTemplate: { labels: { a: b } }, service: { type: NodePort }";
-    // As operator 0.4.0 prints them.
+    // As operator 0.5.0 prints them.
     for (spec, revision) in [("", "8bf94a4a29"), (protected, "0f40b44c8d-tls3"), (tuned, "cad9c83c75")] {
         let text = format!(
             "apiVersion: zkensemble.dev/v1alpha1\nkind: ZkEnsemble\nmetadata: {{ name: zoo }}\nspec: {{ {spec} }}"
@@ -166,7 +166,7 @@ fn set_server_image(fake: &mut Fake, image: &str) -> Upgrade {
 
 #[test]
 fn another_repository_waits_for_its_turn_even_if_the_resource_names_a_version() {
-    for version in [None, Some("0.4.0")] {
+    for version in [None, Some("0.5.0")] {
         let mut zoo = ensemble(3, 0);
         zoo.spec.version = version.map(str::to_owned);
         let mut fake = Fake::settled(zoo);
@@ -187,7 +187,7 @@ fn another_repository_waits_for_its_turn_even_if_the_resource_names_a_version() 
 #[test]
 fn a_server_image_that_the_resource_overrides_restarts_no_member() {
     for (image, version, new) in
-        [(Some("own/zk:1"), None, "my-host/zk:2"), (None, Some("0.4.0"), "ghcr.io/zkensemble/zk-server:2")]
+        [(Some("own/zk:1"), None, "my-host/zk:2"), (None, Some("0.5.0"), "ghcr.io/zkensemble/zk-server:2")]
     {
         let mut zoo = ensemble(3, 0);
         (zoo.spec.image, zoo.spec.version) = (image.map(str::to_owned), version.map(str::to_owned));
@@ -201,10 +201,10 @@ fn a_server_image_that_the_resource_overrides_restarts_no_member() {
 #[test]
 fn a_pinned_ensemble_of_an_earlier_operator_moves_only_if_its_image_changes() {
     let (mut fake, _) = earlier();
-    fake.spec().version = Some("0.4.9".to_owned());
+    fake.spec().version = Some("0.5.9".to_owned());
     assert_eq!(set_server_image(&mut fake, "ghcr.io/zkensemble/zk-server"), Upgrade::Pinned);
     assert_eq!(set_server_image(&mut fake, "my-host/zk-server"), Upgrade::Due);
-    fake.spec().image = Some("ghcr.io/zkensemble/zk-server:0.4.9".to_owned());
+    fake.spec().image = Some("ghcr.io/zkensemble/zk-server:0.5.9".to_owned());
     assert_eq!(set_server_image(&mut fake, "my-host/zk-server"), Upgrade::Pinned);
 }
 

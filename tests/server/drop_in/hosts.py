@@ -89,10 +89,14 @@ class Host(Member):
             assert all(zk.get(f"/{name}")[0] == value_of(name) for name in names)
             return names
 
+    def kept_histories(self):
+        return [item["name"] for item in self.facts().get("set_aside", []) if item["name"].startswith("kept-")]
+
     def alarms(self):
         """What would call a person to this serving member."""
         facts = self.facts()
-        found = {name: facts.get(name) for name in ("data_error", "doubt", "diverged", "digest_mismatches", "epoch_files_error", "kept_histories")}
+        found = {name: facts.get(name) for name in ("data_error", "doubt", "diverged", "digest_mismatches", "epoch_files_error")}
+        found["kept_histories"] = self.kept_histories()
         found["scrub_faults"] = self.series("scrub_faults")
         found["self_check"] = (facts.get("self_check") or {}).get("faults")
         return {name: value for name, value in found.items() if value}

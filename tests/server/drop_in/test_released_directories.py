@@ -57,7 +57,7 @@ def assert_both_serve(hosts, nodes, kept=0):
         hosts.write(name)
         nodes = nodes | {name}
         assert [member.nodes() for member in hosts.members] == [nodes] * 3
-        assert sum(len(member.facts()["kept_histories"]) for member in hosts.members) == kept
+        assert sum(len(member.kept_histories()) for member in hosts.members) == kept
         hosts.stop()
         switch(hosts, RELEASE if hosts[1].impl == OURS else OURS)
 

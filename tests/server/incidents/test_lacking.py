@@ -6,13 +6,11 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from pathlib import Path
 
-import pytest
 from scene import PASSWORD, Scene, login
 from zkharness.certificates import Authority, options
 from zkharness.clients import client
 from zkharness.logins import chroot_request, jaas, sasl_client
 from zkharness.manual import command
-from zkharness.places import RELEASES
 from zkharness.servers import OURS, Ensemble
 
 
@@ -93,19 +91,3 @@ def test_only_a_list_of_all_members_is_an_all_clear(stage: Callable[..., Scene])
     done = zoo.run("top", "--lacking", "tls,auth", "--interval", "1", code=1)
     assert done.stdout == f"the list is incomplete: it may lack clients of server.{gone.sid}\n"
     assert f"server.{gone.sid} is left out" in done.stderr
-
-
-@pytest.mark.full
-def test_a_member_of_the_last_release_is_named_because_it_cannot_tell(tmp_path: Path) -> None:
-    ensemble = Ensemble(tmp_path, [OURS] * 3)
-    zoo = Scene(ensemble)
-    ensemble[3].impl = RELEASES[-1]
-    try:
-        zoo.start()
-        with login(ensemble[3], "old"):
-            done = zoo.run("top", "--lacking", "tls", "--interval", "1", code=1)
-            assert ["127.0.0.1 (digest:old)", "unknown", "unknown"] in [row[:3] for row in rows(zoo.text("top", "--interval", "1"))]
-    finally:
-        zoo.end()
-    assert done.stdout == "the list is incomplete: it may lack clients of server.3\n"
-    assert "server.3 cannot tell how its clients connect" in done.stderr

@@ -50,13 +50,13 @@ pub struct PublicState {
     /// Connections with a session.
     pub connections: u64,
     /// As in [`crate::ServerStatus`].
-    pub secret_session_passwords: Option<bool>,
+    pub secret_session_passwords: bool,
     /// Its wall clock, in milliseconds since 1970.
     pub clock_ms: i64,
     pub uptime_ms: u64,
     pub absences: Vec<Absence>,
     /// As in [`crate::ServerStatus`].
-    pub latency: Option<Latency>,
+    pub latency: Latency,
 }
 
 /// Who is at the other end of a connection.
@@ -215,9 +215,7 @@ pub struct Load {
     pub paths: Vec<PathLoad>,
     #[serde(rename = "tenants")]
     pub applications: Vec<ApplicationLoad>,
-    #[serde(default)]
     pub shares: Vec<ShareLoad>,
-    #[serde(default)]
     pub coverage: Coverage,
 }
 
@@ -241,14 +239,13 @@ impl Load {
 }
 
 /// For which of the connections of its time a [`Load`] has the [`Protection`].
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Coverage {
     All,
     /// So many clients have closed a connection that the member has left some of them out.
     Cut,
-    /// The member has version 0.4.0.
-    #[default]
+    /// A value of a newer server.
     #[serde(other)]
     Unknown,
 }
@@ -257,12 +254,11 @@ pub enum Coverage {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct ClientLoad {
     pub client: Client,
-    /// None from a member of version 0.4.0, and for the clients that are counted together.
+    /// None for the clients that are counted together.
     pub protection: Option<Protection>,
     /// Those that are open at the end.
     pub connections: u64,
     /// The connections that ended during the measurement.
-    #[serde(default)]
     pub closed: u64,
     pub watches: u64,
     pub usage: RequestCounts,

@@ -72,7 +72,7 @@ pub(super) async fn state(admin: &Admin) -> PublicState {
             && !status_sample.stale,
         takes_clients: admin.shared.is_serving(),
         obstacle: obstacle(admin, peer_status),
-        secret_session_passwords: Some(admin.has_secret_session_passwords()),
+        secret_session_passwords: admin.has_secret_session_passwords(),
         members: admin
             .members
             .committed()
@@ -81,7 +81,7 @@ pub(super) async fn state(admin: &Admin) -> PublicState {
         clock_ms: wall_ms(),
         uptime_ms: admin.clock.uptime_ms(),
         absences: admin.record.absences(usize::MAX),
-        latency: Some(admin.latency()),
+        latency: admin.latency(),
     }
 }
 

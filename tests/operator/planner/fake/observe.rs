@@ -240,6 +240,7 @@ impl Fake {
             diverged: store.diverged,
             trusted: store.trusted,
             heals_alone: store.heals_alone,
+            secret_session_passwords: true,
             data_error: store.unusable.then(|| "history has a gap after 0x100000007".to_owned()),
             ..ServerStatus::default()
         };
