@@ -626,11 +626,3 @@ impl ZkEnsembleStatus {
         self.condition(wanted).is_some_and(|condition| condition.holds() == Some(true))
     }
 }
-
-impl MemberStatus {
-    /// Whether the member answers, and runs a later server than 0.4.0. Only those report their connections.
-    #[must_use]
-    pub const fn is_newer_than_0_4(&self) -> bool {
-        self.connections.is_some()
-    }
-}

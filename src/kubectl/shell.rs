@@ -7,8 +7,8 @@ use anyhow::{Context as _, bail};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 use zk_crd::{ClientAuth, MemberState, ZkEnsemble};
-use zk_plan::template::objects::{CONTAINER, has_administrator};
-use zk_plan::{ADMINISTRATOR_DIR, PASSWORD_KEY, Role, SUPER_PASSWORD_FILE, users_secret};
+use zk_plan::template::objects::CONTAINER;
+use zk_plan::{ADMINISTRATOR_DIR, PASSWORD_KEY, Role, SUPER_PASSWORD_FILE};
 use zk_text::Lines;
 
 use super::cli::Scope;
@@ -17,9 +17,6 @@ use super::edits::hint;
 
 /// Where a pod has the Secret of `spec.tls.client`.
 const TLS_DIR: &str = "/etc/zookeeper-tls-client";
-
-/// The file of `spec.auth` in a pod.
-const USERS: &str = "/etc/zookeeper-auth/jaas.conf";
 
 /// Returns the exit code of `zk-cli`.
 pub(super) async fn run(
@@ -41,7 +38,8 @@ pub(super) async fn run(
         .args([format!("--stdin={reads}"), format!("--tty={has_tty}")])
         .args(["--", "zk-cli", "-server", "localhost:2181"])
         .args(tls_flags(&ensemble))
-        .args(login_flags(&ensemble, &pod))
+        // `zk-cli` takes the administrator's password from the member's own file, so it stays in the pod.
+        .arg(format!("-Dzookeeper.{SUPER_PASSWORD_FILE}={ADMINISTRATOR_DIR}/{PASSWORD_KEY}"))
         .args(scope.output.map(|_| "--output=json"))
         .args(words)
         .stdout(if escapes { Stdio::piped() } else { Stdio::inherit() })
@@ -87,27 +85,4 @@ fn tls_flags(ensemble: &ZkEnsemble) -> Vec<String> {
         ]);
     }
     properties.iter().map(|property| format!("-Dzookeeper.{property}")).collect()
-}
-
-/// `zk-cli` takes its passwords from the member's own files, so they stay in the pod.
-fn login_flags(ensemble: &ZkEnsemble, pod: &Pod) -> Vec<String> {
-    let mut flags = Vec::new();
-    if has_administrator(pod) {
-        let file = format!("{ADMINISTRATOR_DIR}/{PASSWORD_KEY}");
-        flags.push(format!("-Dzookeeper.{SUPER_PASSWORD_FILE}={file}"));
-    }
-
-    // A server of 0.4.0, which `spec.version` can pin, has no administrator, and admits only a SASL user. A later one must not
-    // depend on that file, because the administrator has to get in while it is broken.
-    let mut members = ensemble.status.iter().flat_map(|status| &status.members);
-    let knows_administrator = !flags.is_empty()
-        && members.any(|member| member.name == pod.name_any() && member.is_newer_than_0_4());
-    let requires_login = ensemble.spec.auth.as_ref().is_some_and(|auth| auth.required);
-    if requires_login && !knows_administrator && users_secret(ensemble).is_some() {
-        flags.extend(
-            ensemble.spec.config.get("superUser").map(|name| format!("-Dzookeeper.sasl.user={name}")),
-        );
-        flags.push(format!("-Dzookeeper.sasl.users={USERS}"));
-    }
-    flags
 }

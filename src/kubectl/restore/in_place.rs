@@ -53,10 +53,6 @@ pub(super) async fn check(cluster: &Cluster, ensemble: &ZkEnsemble) -> anyhow::R
             "{pod} does not answer, and a restore needs each voter: make it start, or give it a new volume. {} says how",
             hint(ensemble, "status")
         );
-        ensure!(
-            member.is_newer_than_0_4(),
-            "{pod} runs a server that cannot restore in place: upgrade the ensemble first"
-        );
     }
     Ok(())
 }

@@ -51,7 +51,7 @@ pub(crate) use self::network_policy::is_called_by_old_servers;
 pub use self::normal_form::normal_form;
 pub use self::origin::origin_name;
 pub use self::ownerless::{has_labels_of, was_made_for};
-pub use self::pod::{CONTAINER, REVISION, admin_secret, grace_seconds, has_administrator, revision_of_pod};
+pub use self::pod::{CONTAINER, REVISION, admin_secret, grace_seconds, revision_of_pod};
 pub use self::pod_monitor::POD_MONITOR;
 pub use self::service::has_secure_port;
 pub(crate) use self::spread::ZONE;

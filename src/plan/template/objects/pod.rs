@@ -99,13 +99,6 @@ pub fn admin_secret(pod: &Pod) -> Option<&str> {
     pod.metadata.annotations.as_ref()?.get(ADMIN_SECRET).map(String::as_str)
 }
 
-/// Whether the pod has the administrator's password. One from the template of an earlier operator does not.
-#[must_use]
-pub fn has_administrator(pod: &Pod) -> bool {
-    let mut volumes = pod.spec.iter().flat_map(|spec| spec.volumes.iter().flatten());
-    volumes.any(|volume| volume.name == ADMINISTRATOR_VOLUME)
-}
-
 /// Seconds that a pod of this ensemble gets in order to stop.
 #[must_use]
 pub fn grace_seconds(ensemble: &ZkEnsemble) -> i32 {
