@@ -19,10 +19,9 @@ rules:
   - apiGroups: [""]
     resources: [namespaces]
     verbs: [get]
-  # `patch` adds the annotations that keep Argo CD from pruning a pod.
   - apiGroups: [""]
     resources: [pods]
-    verbs: [get, list, watch, patch, delete]
+    verbs: [get, list, watch, delete]
   # For dry runs only: they show whether admission would refuse a member.
   - apiGroups: [""]
     resources: [pods, persistentvolumeclaims]

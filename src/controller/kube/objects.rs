@@ -121,15 +121,8 @@ impl StepContext<'_> {
         if self.ensemble.spec.secret_session_passwords && !observation.has_session_secret {
             self.applier().create(&session_secret(&desired, &zk_probe::token()?)).await?;
         }
-        let mut refusal = None;
         if !observation.has_administrator {
-            let created = self.applier().create(&administrator_secret(&desired, &zk_probe::token()?)).await;
-            // Members that keep the template of an earlier operator do not mount it, and must stay managed under a quota of Secrets.
-            if self.cluster.renders(desired.ensemble, &desired.revision) {
-                created?;
-            } else {
-                refusal = created.err();
-            }
+            self.applier().create(&administrator_secret(&desired, &zk_probe::token()?)).await?;
         }
         self.certificates(&desired, observation).await;
 
@@ -147,7 +140,7 @@ impl StepContext<'_> {
                 && self.is_outgrown(set)
             {
                 if observation.fresh {
-                    self.abandon(set, observation).await?;
+                    self.abandon(set).await?;
                 } else {
                     *self.needs_fresh_read = true;
                 }
@@ -159,6 +152,7 @@ impl StepContext<'_> {
             held_revisions.insert(revision);
         }
 
+        let mut refusal = None;
         for manifest in &manifests {
             let result = if manifest.kind == POD_MONITOR {
                 self.apply_monitor(manifest, observation).await

@@ -263,22 +263,7 @@ impl StepContext<'_> {
     ///
     /// # Errors
     /// The API server refused.
-    pub(super) async fn abandon(
-        &self,
-        set: &StatefulSet,
-        observation: &ClusterObservation,
-    ) -> Result<(), Error> {
-        // A pod from the template of an earlier operator lacks the annotations that protect it while it has no owner.
-        let pods: Api<Pod> = Api::namespaced(self.cluster.client.clone(), self.namespace());
-        let params = PatchParams { field_manager: Some(MANAGER.to_owned()), ..PatchParams::default() };
-        for pod in observation.pods.values() {
-            let lacking = lacking_for_argo(&pod.metadata);
-            if !lacking.is_empty() {
-                let patch = Patch::Merge(json!({ "metadata": { "annotations": lacking } }));
-                pods.patch(pod.metadata.name.as_deref().unwrap_or_default(), &params, &patch).await?;
-            }
-        }
-
+    pub(super) async fn abandon(&self, set: &StatefulSet) -> Result<(), Error> {
         let name = set.metadata.name.as_deref().unwrap_or_default();
         info!(
             namespace = self.namespace(), ensemble = self.ensemble.name(),

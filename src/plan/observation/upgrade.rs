@@ -4,17 +4,13 @@
 //! until the adapter, which calls the planner, clears `Observed::upgrade_delay`, because the operator changes only a few
 //! ensembles at a time. If the resource's part of the template changes, the members restart anyway, and the new template is used
 //! at once. An operator with another `--server-image` counts as a new one.
-//!
-//! TLS between members that the resource does not ask for belongs to the operator's part. It takes three rollouts, which count as one
-//! upgrade.
 
 use super::observed::Observed;
 use super::stage_progress;
 use crate::planner_memory::Ensemble;
 use crate::revision::Revision;
 use crate::template::release::Release;
-use crate::template::secrets::quorum_tls;
-use crate::template::transition::{TransitionLevel, TransitionStage};
+use crate::template::transition::TransitionStage;
 
 /// How far an ensemble is on the way to the template of this operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,12 +64,7 @@ pub fn was_upgrading(ensemble: &Ensemble) -> bool {
     // `rollout.revision` was the target of the last reconcile. If the resource still asks for the kept template and the target
     // was another one, only a new release can be the cause.
     let stage = TransitionStage::of(&rollout.revision);
-    let has_new_target = kept(ensemble, stage).is_some_and(|kept| kept != rollout.revision);
-
-    let completed_tls = rollout.completed.as_ref().map(|completed| TransitionStage::of(completed).tls);
-    let is_tls_halfway =
-        matches!(completed_tls, Some(TransitionLevel::Accepted | TransitionLevel::Preferred));
-    has_new_target || (is_tls_halfway && quorum_tls(ensemble).is_none())
+    kept(ensemble, stage).is_some_and(|kept| kept != rollout.revision)
 }
 
 /// The revision that members should have at `stage`.
@@ -86,13 +77,6 @@ pub(crate) fn target(ensemble: &Ensemble, observed: &Observed, stage: Transition
 fn kept(ensemble: &Ensemble, stage: TransitionStage) -> Option<Revision> {
     let completed = ensemble.memory.rollout.completed.as_ref()?;
     let release = completed_release(ensemble)?;
-
-    // An earlier release may have left TLS off for this very resource. Then the next stage of TLS is no edit of the user.
-    let was_off_by_default = release.template != Release::own().template
-        && quorum_tls(ensemble).is_none()
-        && TransitionStage::of(completed).tls == TransitionLevel::Off;
-    let without_tls = TransitionStage { sessions: stage.sessions, ..TransitionStage::default() };
-    let stage = if was_off_by_default { without_tls } else { stage };
 
     // The revision that the old release gives the present resource. It equals the recorded one only if neither the resource's
     // part of the template nor the stage has changed.

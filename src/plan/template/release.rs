@@ -112,9 +112,9 @@ mod tests {
         }
     }
 
-    /// Operator 0.4.0 reads what follows the last `-` as the template, and the rest as a tag of the default repository.
+    /// Operator 0.5.0 reads what follows the last `-` as the template, and the rest as an image, or as a tag of the default repository.
     #[test]
-    fn the_text_has_the_form_that_0_4_0_reads() {
+    fn the_text_has_the_form_that_0_5_0_reads() {
         let text = |image: &str| Release::with(image.parse().expect("an image")).to_string();
         let template = &Release::own().template;
         assert_eq!(text("ghcr.io/zkensemble/zk-server:1.0-rc.1"), format!("1.0-rc.1-{template}"));

@@ -2,18 +2,14 @@
 
 use zk_crd::{ConditionType, PAUSE, RESTARTED_AT, strict};
 use zk_plan::{
-    Ensemble, MemberId, Release, Revision, TransitionLevel, TransitionStage, Upgrade, UpgradeDelay, upgrade,
-    was_upgrading,
+    Ensemble, MemberId, Release, Revision, TransitionStage, Upgrade, UpgradeDelay, upgrade, was_upgrading,
 };
 
 use crate::fake::{Fake, Quality, ensemble};
 
 /// An ensemble whose members run the template of an earlier operator.
 fn earlier() -> (Fake, Revision) {
-    earlier_at(TransitionStage::wanted(&ensemble(3, 1)))
-}
-
-fn earlier_at(stage: TransitionStage) -> (Fake, Revision) {
+    let stage = TransitionStage::wanted(&ensemble(3, 1));
     let mut fake = Fake::settled(ensemble(3, 1));
     let release = Release::recorded("0.5.9-0123456789");
     let old = Revision::by(&release, &Ensemble::from(&fake.ensemble), stage);
@@ -68,33 +64,6 @@ fn an_ensemble_whose_turn_it_is_gets_the_new_template_member_by_member() {
 }
 
 #[test]
-fn default_tls_waits_like_any_upgrade_and_then_keeps_its_turn_for_three_restarts() {
-    for delay in [after_other(), Some(UpgradeDelay::Pinned)] {
-        let (mut fake, old) = earlier_at(TransitionStage::default());
-        fake.upgrade_delay = delay;
-        let planned = fake.run(40);
-        assert_eq!((&fake.log, &planned.objects.revision), (&Vec::new(), &old));
-        assert!(
-            planned.status.is_true(ConditionType::Ready)
-                && planned.status.open.contains(&"members without TLS".to_owned())
-        );
-        let observed = fake.observe();
-        assert_eq!(upgrade(&Ensemble::from(&fake.ensemble), &observed), Upgrade::Due);
-
-        fake.upgrade_delay = None;
-        let mut levels = Vec::new();
-        while !fake.pass().status.is_true(ConditionType::Ready) {
-            assert!(was_upgrading(&Ensemble::from(&fake.ensemble)), "{}", fake.picture());
-            levels.push(TransitionStage::of(&fake.target).tls);
-            assert!(levels.len() < 600, "{}", fake.picture());
-            fake.tick();
-        }
-        levels.dedup();
-        assert_eq!((levels, fake.restarted().len()), (TransitionLevel::ALL[1..].to_vec(), 3 * 4));
-    }
-}
-
-#[test]
 fn a_change_of_the_resource_waits_for_no_other_ensemble() {
     let (mut fake, _) = earlier();
     fake.upgrade_delay = after_other();
@@ -127,7 +96,9 @@ fn the_revisions_of_0_5_0_stay_the_same() {
     let tuned = "version: 0.5.0, config: { tickTime: '500' }, resources: { limits: { memory: 1Gi } }, \
                  podTemplate: { labels: { a: b } }, service: { type: NodePort }";
     // As operator 0.5.0 prints them.
-    for (spec, revision) in [("", "8bf94a4a29"), (protected, "0f40b44c8d-tls3"), (tuned, "cad9c83c75")] {
+    for (spec, revision) in
+        [("", "d99046029b-own2-tls3"), (protected, "c82c3abacd-tls3"), (tuned, "f7be6e8569-own2-tls3")]
+    {
         let text = format!(
             "apiVersion: zkensemble.dev/v1alpha1\nkind: ZkEnsemble\nmetadata: {{ name: zoo }}\nspec: {{ {spec} }}"
         );

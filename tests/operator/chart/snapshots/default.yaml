@@ -70,7 +70,6 @@ rules:
     - get
     - list
     - watch
-    - patch
     - delete
   - apiGroups:
     - ""

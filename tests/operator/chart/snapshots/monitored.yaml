@@ -144,7 +144,6 @@ rules:
     - get
     - list
     - watch
-    - patch
     - delete
   - apiGroups:
     - ""

@@ -57,7 +57,6 @@ rules:
     - get
     - list
     - watch
-    - patch
     - delete
   - apiGroups:
     - ""
@@ -243,7 +242,6 @@ rules:
     - get
     - list
     - watch
-    - patch
     - delete
   - apiGroups:
     - ""
