@@ -101,7 +101,7 @@ mod tests {
     /// ensembles at a time. Change the text if that is what you want.
     #[test]
     fn the_template_changes_on_purpose_only() {
-        assert_eq!(Release::own().template, "c866a12961");
+        assert_eq!(Release::own().template, "c32a44bd69");
     }
 
     #[test]

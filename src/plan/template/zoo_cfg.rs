@@ -51,11 +51,6 @@ const LATER_DEFAULTS: &[(&str, &str)] = &[
     ("4lw.commands.whitelist", "conf,crst,dirs,envi,gtmk,isro,mntr,ruok,srst,srvr,stat,wchs"),
 ];
 
-/// Further defaults in pods. These two admin commands ask for an entry in the ACL of `/`, and any client can add that entry
-/// while `/` has its initial ACL. Only a server of 0.4.0, which `spec.version` can pin, admits such a client beside the token.
-const POD_DEFAULTS: &[(&str, &str)] =
-    &[("admin.restore.enabled", "false"), ("admin.snapshot.enabled", "false")];
-
 /// Further defaults if clients may be outside of the cluster. Curator would replace its connect string with the names of pods.
 const EXTERNAL_DEFAULTS: &[(&str, &str)] = &[("announceClientAddresses", "false")];
 
@@ -174,7 +169,7 @@ pub fn pod_directories(ensemble: &ZkEnsemble) -> (&'static str, Option<String>) 
 pub(crate) fn pod_settings(ensemble: &Ensemble, stage: TransitionStage, directory: &str) -> String {
     let mut text = format!("# Members of {}, written by zk-operator.\n", ensemble.name());
     let external_defaults = if ensemble.spec.service.is_external() { EXTERNAL_DEFAULTS } else { &[] };
-    for (key, value) in shared_settings(ensemble, &[LATER_DEFAULTS, POD_DEFAULTS, external_defaults]) {
+    for (key, value) in shared_settings(ensemble, &[LATER_DEFAULTS, external_defaults]) {
         set(&mut text, key, value);
     }
     for (key, value) in secrets::settings(ensemble, stage, |purpose, _| pod_secret(purpose)) {
