@@ -79,7 +79,7 @@ const REASONS: &[(&str, &[&str])] = &[
         &["DigestAuthenticationProvider.digestAlg"],
     ),
     ("set ssl.crl or ssl.quorum.crl", &["com.sun.net.ssl.checkRevocation"]),
-    ("the operator introduces the secret in steps; use spec.secretSessionPasswords", &["sessionSecretFile"]),
+    ("the members generate their own secret", &["sessionSecretFile"]),
     (
         "a leader that serves no clients is not ready, so the PodDisruptionBudget would block every node drain",
         &["leaderServes"],

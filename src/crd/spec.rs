@@ -200,9 +200,8 @@ pub struct ZkEnsembleSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auth: Option<AuthSpec>,
 
-    /// Needed only if `version` pins the previous release, whose servers generate no secret. Whether the operator gives the members
-    /// a secret for the passwords of sessions. Without a secret, a client that knows the id of a session can take it over. A change
-    /// takes three rolling restarts, and ends no session.
+    /// Deprecated, because the members generate their own secret for the passwords of sessions. Whether they use a secret from the
+    /// operator in its place. A change takes three rolling restarts, and ends no session.
     #[serde(default, skip_serializing_if = "is_default")]
     pub secret_session_passwords: bool,
 
