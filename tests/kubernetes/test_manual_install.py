@@ -43,6 +43,6 @@ def test_a_reader_checks_prometheus_sizes_an_ensemble_and_pins_its_version(reade
 
     assert reader.run(block("tasks/upgrade.md", "crds/").replace("crds/", f"{REPO}/crds/")).count("serverside-applied") == 2
     # test_upgrade.py runs earlier servers. This cluster has only the present one.
-    reader.values["0.4.0"] = VERSION
+    reader.values["0.5.0"] = VERSION
     assert re.search(f"{namespace.name} +zoo ", reader.follow("tasks/upgrade.md", "Roll back the server"))
     assert zoo.wait_rolled_out().get()["spec"]["version"] == VERSION

@@ -132,8 +132,9 @@ def assert_old_voters_stay_apart(old, zoo):
 
 
 def go_back(namespace, old, zoo):
+    namespace.type(block("tasks/migration.md", "autoSessionSecret"))
     namespace.type(block("tasks/migration.md", "mode: Disabled"))
-    zoo.wait_rolled_out(400)
+    assert "guessable session passwords" in zoo.wait_rolled_out(400).status()["open"]
     namespace.type(block("tasks/migration.md", "instance=old"))
     assert not namespace.list("pvc", *SELECTOR)
     ours = namespace.kubectl(*shlex.split(block("tasks/migration.md", "get configmap"))[1:]).splitlines()

@@ -6,7 +6,6 @@ from kazoo.security import CREATOR_ALL_ACL
 from zkharness import wire
 from zkharness.clients import client
 from zkharness.logins import Logins, chroot_request, logged_in
-from zkharness.places import RELEASES
 from zkharness.servers import OURS, wait_until
 
 
@@ -110,33 +109,3 @@ def test_only_the_present_password_outlives_a_restore_in_place(make_ensemble, ho
 
         give_after_restore("app:next")
         assert reads(present, "/app/data"), "a later change of the password has its usual period"
-
-
-@pytest.mark.full
-def test_a_record_keeps_its_meaning_through_an_upgrade_and_a_rollback(make_ensemble):
-    def roll_to(impl):
-        for member in logins.ensemble.members:
-            member.stop()
-            member.impl = impl
-            member.start()
-            logins.ensemble.leader()
-
-    def works(login):
-        with application(logins, login) as zk:
-            return reads(zk, "/app/data")
-
-    logins = Logins(make_ensemble([RELEASES[-1]] * 3), required=False)
-    logins.ensemble.start()
-    give(logins, "app:first")
-    with application(logins, "app:first") as zk:
-        zk.create("/app/data")
-
-    roll_to(OURS)
-    assert logins.ask("chroots") == [{"path": "/app", "claimant": "team/app", "holder": None, "passwords": "valid"}]
-    give(logins, "app:first")
-    assert works("app:first") and revoke(logins, holder("1")) == "revoked"
-
-    roll_to(RELEASES[-1])
-    assert not works("app:first")
-    give(logins, "app:second")
-    assert works("app:second") and not works("app:first")

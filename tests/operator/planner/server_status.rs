@@ -17,7 +17,7 @@ const ANSWER: &str = r#"{"command":"member","error":null,"version":"0.5.0","boot
 "resync":{"phase":"Done","decided_ms_ago":7,"quarantine":"quarantine-1","error":null},"clean_marker":null,
 "zxid_appended":"0x300000004","disk_slow":false,"diverged":false,"trusted":false,"set_aside":[],"epochs":[],"following":false,
 "memory":{"limit_bytes":9,"data_bytes":1,"data_max_bytes":5,"full":false},"heals_alone":false,"absences":[],
-"read_only":false,"secret_session_passwords":true,"latency":LATENCY,
+"read_only":false,"secret_session_passwords":true,"latency":{},
 "reload":{"settings":{},"needs_restart":[],"refused_at":null},"uptime_ms":1,"client_port":2181,"sessions":3,"connections":3,"outstanding":0,"a_field_of_tomorrow":{"x":[1]}}"#;
 
 /// Fault: `checked_ms_ago` is null until a member first checked its files, and the whole answer counted for nothing.

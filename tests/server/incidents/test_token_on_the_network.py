@@ -83,7 +83,6 @@ def test_a_key_store_gives_the_admin_port_tls(start: Start, tmp_path: Path, pref
 
 
 def test_a_member_that_offers_no_tls_does_not_get_the_token_by_that(start: Start, tmp_path: Path) -> None:
-    """A member of 0.4.0 behaves so in a rolling upgrade."""
     member = start(stores(Authority(tmp_path), "ssl.quorum") | {"admin.portUnification": "false"})
     (tmp_path / "upgraded.cfg").write_text(member.config.read_text().replace("admin.portUnification=false\n", ""))
 

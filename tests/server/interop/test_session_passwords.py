@@ -95,7 +95,7 @@ def test_a_standalone_server_protects_its_first_session_through_a_kill_and_can_g
     member.write_config(PATIENT | {"autoSessionSecret": "false"}, ())
     owner.resume(member.start())
     member.stop()
-    member.impl = RELEASES[-1]
+    member.impl = JAVA
     owner.resume(member.start())
 
 
@@ -123,8 +123,8 @@ def test_members_that_lose_the_secret_get_it_back_and_an_absent_one_does_not_end
     wait_until(lambda: all((member.data / FILE).exists() and key in (member.data / FILE).read_text() for member in ensemble.members), 30, "all have stored it")
 
 
-@pytest.mark.parametrize("third", (OURS, slow(RELEASES[-1]), slow(JAVA)))
-def test_clients_that_wait_for_a_new_ensemble_get_secret_passwords_unless_an_old_member_votes(make_ensemble, third):
+@pytest.mark.parametrize("third", (OURS, slow(JAVA)))
+def test_clients_that_wait_for_a_new_ensemble_get_secret_passwords_unless_a_java_member_votes(make_ensemble, third):
     """Fault: the sessions of the first second kept Java's password for their whole life."""
     ensemble = make_ensemble([OURS, OURS, third], PATIENT)
     for member in ensemble.members:
@@ -154,9 +154,20 @@ def test_a_member_that_cannot_store_the_secret_serves_and_delays_its_use(make_en
     early.resume(ensemble[1])
 
 
-@pytest.mark.parametrize("old", (slow(RELEASES[-1]), JAVA))
-def test_an_upgrade_its_rollback_and_a_second_upgrade_end_no_session(make_ensemble, old):
-    ensemble = make_ensemble([old] * 3, PATIENT).start()
+@pytest.mark.full
+def test_an_upgrade_from_the_last_release_and_its_rollback_keep_the_secret_in_use(make_ensemble):
+    ensemble = make_ensemble([RELEASES[-1]] * 3, PATIENT).start()
+    wait_secret(ensemble.members)
+    owners = [Owner(ensemble[1])]
+    for impl in (OURS, RELEASES[-1]):
+        roll(ensemble, owners, impl)
+        owners.append(Owner(ensemble[2]))
+        for owner in owners:
+            assert_protected(owner, ensemble.members)
+
+
+def test_a_move_from_java_its_rollback_and_a_second_move_end_no_session(make_ensemble):
+    ensemble = make_ensemble([JAVA] * 3, PATIENT).start()
     owners = [Owner(ensemble[1])]
     roll(ensemble, owners)
     wait_secret(ensemble.members)
@@ -165,7 +176,7 @@ def test_an_upgrade_its_rollback_and_a_second_upgrade_end_no_session(make_ensemb
 
     roll(ensemble, owners, setting="autoSessionSecret=false")
     wait_secret(ensemble.members, expected=False)
-    roll(ensemble, owners, old)
+    roll(ensemble, owners, JAVA)
 
     roll(ensemble, owners)
     wait_secret(ensemble.members)
@@ -174,14 +185,13 @@ def test_an_upgrade_its_rollback_and_a_second_upgrade_end_no_session(make_ensemb
         owner.resume(ensemble[1])
 
 
-@pytest.mark.parametrize("old", (slow(RELEASES[-1]), JAVA))
-def test_an_old_member_that_joins_later_brings_back_javas_passwords_even_while_it_is_down(make_ensemble, old):
+def test_a_java_member_that_joins_later_brings_back_javas_passwords_even_while_it_is_down(make_ensemble):
     ensemble = make_ensemble([OURS] * 3, PATIENT).start()
     wait_secret(ensemble.members)
     owner = Owner(ensemble[1])
 
     ensemble[3].stop()
-    ensemble[3].impl = old
+    ensemble[3].impl = JAVA
     ensemble[3].start()
     wait_secret(ensemble.members[:2], expected=False)
     owner.resume(ensemble[1])
@@ -198,14 +208,17 @@ def test_an_old_member_that_joins_later_brings_back_javas_passwords_even_while_i
 def test_an_observer_behind_an_observer_master_counts_and_gets_the_secret(tmp_path):
     lines = [f"server.{sid}=127.0.0.1:{free_port()}:{free_port()}{':observer' if sid == 3 else ''}" for sid in (1, 2, 3)]
     settings = PATIENT | {"observerMasterPort": free_port()}
-    members = [Member(tmp_path / str(sid), impl, sid, settings, lines) for sid, impl in enumerate((OURS, OURS, RELEASES[-1]), 1)]
+    members = [Member(tmp_path / str(sid), impl, sid, settings, lines) for sid, impl in enumerate((OURS, OURS, JAVA), 1)]
+    # A Java observer does not tell empty voters that it has no data either.
+    for voter in members[:2]:
+        voter.initialize()
     for member in members:
         member.launch()
     observer = members[2].wait_ready()
+    wait_secret(members[:2], expected=False)
     early = Owner(members[0].wait_ready())
+    assert early.is_guessable
     early.resume(observer)
-    _phase, *keys, _checksum = (members[0].data / FILE).read_text().splitlines()[0].split()
-    assert not keys
 
     observer.stop()
     observer.impl = OURS
@@ -214,6 +227,6 @@ def test_an_observer_behind_an_observer_master_counts_and_gets_the_secret(tmp_pa
     assert_protected(Owner(observer), members)
 
     observer.stop()
-    observer.impl = RELEASES[-1]
+    observer.impl = JAVA
     observer.start()
     wait_secret(members[:2], expected=False)
