@@ -211,6 +211,15 @@ def trusted(hosts: Hosts) -> Json:
     return nodes
 
 
+def initialized(hosts: Hosts) -> Json:
+    """An emptied member was declared new, and has started alone."""
+    nodes = stopped(hosts)
+    hosts.run(MOVE_AWAY, 1)
+    hosts[1].initialize().boot()
+    wait_for_file(hosts[1], "consent")
+    return nodes
+
+
 def restored(hosts: Hosts) -> Json:
     """All members get a copy of a running one. The first has started, and waits for the others."""
     nodes = znodes(hosts[1])
@@ -255,6 +264,7 @@ STATES = {
     "damaged_and_resyncing": State(damaged_and_resyncing),
     "repaired": State(repaired),
     "trusted": State(trusted),
+    "initialized": State(initialized),
     "restored": State(restored),
     "replaced": State(replaced, split=True),
     "shared": State(shared),
