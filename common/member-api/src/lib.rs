@@ -32,11 +32,11 @@ pub use member_data::MemberData;
 pub use reconfig::{ListItem, TextOrList, Version};
 pub use reload::ReloadStatus;
 pub use server_status::{
-    Digest, EpochEnd, LastFault, LogPosition, MemoryStatus, ResyncReport, RetainedDataStatus, SelfCheck,
-    ServerStatus,
+    DataProblem, Digest, EpochEnd, LastFault, LogPosition, MemoryStatus, ResyncReport, RetainedDataStatus,
+    SelfCheck, ServerStatus,
 };
 pub use source::{Source, SourceServer, SourceSummary};
-pub use states::{DiskState, FaultKind, ResyncPhase, Role};
+pub use states::{DataState, DiskState, FaultKind, ResyncPhase, Role};
 pub use termination_message::TerminationMessage;
 pub use version::{OLDEST_SERVER, is_too_old};
 pub use zxid::Zxid;

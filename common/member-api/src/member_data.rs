@@ -1,6 +1,7 @@
 //! What a member has on its disk, as one value.
 
 use crate::server_status::ServerStatus;
+use crate::states::DataState;
 use crate::zxid::Zxid;
 
 /// The state of a member's data. The flags of a [`ServerStatus`] can overlap, and [`ServerStatus::data`] alone decides which
@@ -23,8 +24,8 @@ pub enum MemberData {
     Intact,
     /// It is suspected of divergence. It takes no clients until it has compared its data with that of other members.
     Suspected,
-    /// Its files are restored or copied, and it withholds its vote for absent voters. The files are not damaged, and may be the
-    /// newest that are left.
+    /// It withholds its vote, for example because its files are restored or copied and voters are absent. The files are not
+    /// damaged, and may be the newest that are left.
     Unverified,
     /// It cannot use its files.
     Damaged,
@@ -67,15 +68,11 @@ impl<Id> ServerStatus<Id> {
     /// The state of the member's data. What keeps a member from voting comes first, and a fault comes before its absence.
     #[must_use]
     pub fn data(&self) -> MemberData {
-        if self.diverged {
-            return MemberData::Diverged;
-        }
-        if self.data_error.is_some() {
-            return if self.awaited_members.is_empty() {
-                MemberData::Damaged
-            } else {
-                MemberData::Unverified
-            };
+        match self.state_of_problem() {
+            Some(DataState::Diverged) => return MemberData::Diverged,
+            Some(DataState::Damaged) => return MemberData::Damaged,
+            Some(DataState::Unverified) => return MemberData::Unverified,
+            None => {}
         }
         if self.no_history {
             return MemberData::Blank;
@@ -90,5 +87,19 @@ impl<Id> ServerStatus<Id> {
         }
         let epoch = self.accepted_epoch_disk.max(self.current_epoch_disk);
         if epoch > Some(0) { MemberData::Empty } else { MemberData::Loading }
+    }
+
+    fn state_of_problem(&self) -> Option<DataState> {
+        if let Some(problem) = &self.data_problem {
+            return Some(problem.state);
+        }
+
+        // Only a server of 0.5.0 has the following fields without `data_problem`. It names members if it waits, and none if its
+        // files are damaged.
+        if self.diverged {
+            return Some(DataState::Diverged);
+        }
+        self.data_error.as_ref()?;
+        Some(if self.awaited_members.is_empty() { DataState::Damaged } else { DataState::Unverified })
     }
 }

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::elections::Absence;
 use crate::latency::Latency;
 use crate::reload::ReloadStatus;
-use crate::states::{DiskState, FaultKind, ResyncPhase, Role};
+use crate::states::{DataState, DiskState, FaultKind, ResyncPhase, Role};
 use crate::zxid::Zxid;
 
 /// What one member reports about itself. `Id` is the type of member ids, which are numbers in JSON.
@@ -89,9 +89,12 @@ pub struct ServerStatus<Id = i64> {
     pub fenced: bool,
     /// The reason of the fence.
     pub fence_reason: Option<String>,
-    /// Why the data on its disk cannot be used. While this is set, it takes no part.
+    /// Why it takes no part with the data on its disk. A server of 0.5.0 sends only the next two fields.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub data_problem: Option<DataProblem>,
+    /// The cause and the advice of `data_problem`, as one text for a person.
     pub data_error: Option<String>,
-    /// Whether the cause of `data_error` is that other members have shown its data to be wrong.
+    /// Whether other members have shown its data to be wrong.
     pub diverged: bool,
     /// Why it is suspected of divergence. It takes no clients until it has compared its data with that of other members.
     pub doubt: Option<String>,
@@ -107,7 +110,7 @@ pub struct ServerStatus<Id = i64> {
     /// Whether it has no history, not even an empty one. Without a history it has no vote.
     pub no_history: bool,
     /// The absent voters or observers for which it withholds its vote, because its history is empty, restored or copied. The wait ends when they
-    /// run, or with `zk-server trust`. With restored or copied files, `data_error` has the reason, although the files are not damaged.
+    /// run, or with `zk-server trust`. A member can also wait without naming one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub awaited_members: Vec<i64>,
     /// Whether it runs with its `follow.*` settings, as an observer of another ensemble.
@@ -167,6 +170,17 @@ impl<Id> ServerStatus<Id> {
     pub fn kept_histories(&self) -> impl Iterator<Item = &str> {
         self.set_aside.iter().map(|item| item.name.as_str()).filter(|name| name.starts_with("kept-"))
     }
+}
+
+/// Why a member that has files takes no part with them.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DataProblem {
+    /// What the member knows of its files. Only this field may decide anything.
+    pub state: DataState,
+    /// What it has found, for a person. The text of a wait also says what ends it.
+    pub cause: String,
+    /// What a person can do about it on a host, without the operator.
+    pub advice: Option<String>,
 }
 
 /// The end of a history, in the order in which elections compare histories.

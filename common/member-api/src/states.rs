@@ -38,6 +38,17 @@ impl std::fmt::Display for Role {
     }
 }
 
+/// The kind of a [`crate::DataProblem`]. [`crate::MemberData`] describes each.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum DataState {
+    Damaged,
+    Diverged,
+    /// It also stands for a value of a newer server, because no repair may replace files that are not known to be bad.
+    #[serde(other)]
+    Unverified,
+}
+
 /// How full the data disk is, according to the member's thresholds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]

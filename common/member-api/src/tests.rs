@@ -1,6 +1,6 @@
 use serde_json::{Value, json};
 
-use crate::{Role, ServerStatus, Zxid};
+use crate::{MemberData, Role, ServerStatus, Zxid};
 
 /// The answer of a leader of three, recorded from zk-server 0.5.0.
 fn released() -> Value {
@@ -45,4 +45,24 @@ fn words_of_a_newer_server_and_the_zxid_without_history_are_read() {
     answer["zxid_logged"] = json!("0xffffffffffffffff");
     let server_status = read(answer).expect("a server status");
     assert_eq!((server_status.role, server_status.zxid_logged), (Role::Unknown, Zxid(-1)));
+}
+
+#[test]
+fn the_state_that_a_member_reports_wins_over_its_text_and_its_list() {
+    for (state, awaited, expected) in [
+        (Some("unverified"), json!([]), MemberData::Unverified),
+        (Some("of_a_newer_server"), json!([]), MemberData::Unverified),
+        (Some("damaged"), json!([2]), MemberData::Damaged),
+        (Some("diverged"), json!([]), MemberData::Diverged),
+        // The last release reports no state.
+        (None, json!([]), MemberData::Damaged),
+        (None, json!([2]), MemberData::Unverified),
+    ] {
+        let mut answer = released();
+        (answer["data_error"], answer["awaited_members"]) = (json!("a text"), awaited);
+        if let Some(state) = state {
+            answer["data_problem"] = json!({ "state": state, "cause": "a cause", "advice": null });
+        }
+        assert_eq!(read(answer).expect("a server status").data(), expected, "{state:?}");
+    }
 }

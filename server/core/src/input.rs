@@ -120,10 +120,36 @@ pub enum DiskError {
     SyncFailed(String),
     /// What is on disk cannot be used (a gap, a checksum, no usable snapshot).
     #[error("unusable data: {0}")]
-    Corrupt(String),
+    Corrupt(Diagnosis),
     /// As [`Self::Corrupt`], from a load of a directory that was in order when this server last used it.
     #[error("unusable data: {0}")]
-    Damaged(String, Damage),
+    Damaged(Diagnosis, Damage),
+}
+
+/// Why a member cannot use its data, and what a person can do about it. `Display` joins the two for a log line.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Diagnosis {
+    pub cause: String,
+    pub advice: Option<String>,
+    /// The advice is told first, because it warns against what the cause invites: to change the damaged files.
+    pub leads_with_advice: bool,
+}
+
+impl From<&str> for Diagnosis {
+    fn from(cause: &str) -> Self {
+        Self { cause: cause.to_owned(), advice: None, leads_with_advice: false }
+    }
+}
+
+impl std::fmt::Display for Diagnosis {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let cause = &self.cause;
+        match &self.advice {
+            Some(advice) if self.leads_with_advice => write!(f, "{advice}. Cause: {cause}"),
+            Some(advice) => write!(f, "{cause}. {advice}"),
+            None => f.write_str(cause),
+        }
+    }
 }
 
 /// Events of one link.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use zk_jute::{Epoch, ServerId, Zxid};
 
 use crate::config::Membership;
-use crate::input::LogPosition;
+use crate::input::{Diagnosis, LogPosition};
 pub use crate::recovery::divergence::SuspectedDivergence;
 pub use crate::recovery::resync::{Resync, ResyncPhase};
 pub use crate::role::Role;
@@ -33,6 +33,26 @@ pub struct SessionExpiries {
     pub global: Option<Expiries>,
     /// Of this member's own, if it may have any.
     pub local: Option<Expiries>,
+}
+
+/// Why a member that has files takes no part with them.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum DataProblem {
+    /// The files are intact, and the member withholds its vote. The text is that of [`PeerStatus::waits`].
+    Unverified(Arc<str>),
+    /// The files cannot be loaded.
+    Damaged(Diagnosis),
+    /// The files are intact, and other members have shown their tree to be wrong.
+    Diverged(Diagnosis),
+}
+
+impl std::fmt::Display for DataProblem {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Unverified(wait) => f.write_str(wait),
+            Self::Damaged(diagnosis) | Self::Diverged(diagnosis) => diagnosis.fmt(f),
+        }
+    }
 }
 
 /// The state of one peer at one moment.
@@ -86,10 +106,8 @@ pub struct PeerStatus {
     pub resync: Option<Resync>,
     /// While its data is damaged: the other voters that do not answer. They may have the writes that it lacks.
     pub absent_voters: Vec<ServerId>,
-    /// What is wrong with the data on disk, while that cannot be used.
-    pub unusable: Option<Arc<str>>,
-    /// The cause of `unusable` is that its tree is wrong.
-    pub diverged: bool,
+    /// Why its files keep it from taking part.
+    pub unusable: Option<DataProblem>,
     /// Why its tree may be wrong, until it has compared it with others.
     pub suspected_divergence: Option<SuspectedDivergence>,
     /// See [`crate::admin_actions::AdminAction::Trust`].

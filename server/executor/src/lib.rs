@@ -9,7 +9,7 @@ use tracing::{error, info, warn};
 use zk_core::admin_actions::Marker;
 use zk_core::config::Membership;
 use zk_core::effect::{HistoryToKeep, PersistOp};
-use zk_core::input::{DiskError, LoadedData, Persisted};
+use zk_core::input::{Diagnosis, DiskError, LoadedData, Persisted};
 use zk_core::replay::Replayed;
 use zk_core::space::DiskSpace;
 use zk_core::tree::DataTree;
@@ -278,16 +278,18 @@ fn keep<D: Disk>(store: &mut Store<D>, keep: &HistoryToKeep) -> Result<(), Store
 /// The error of an operation as the core knows it. `can_be_repaired`: the member stays up with damaged files, and has other voters.
 pub fn failure<D: Disk>(store: &Store<D>, error: &StoreError, can_be_repaired: bool) -> DiskError {
     match (disk_error(error), store.damage()) {
-        (DiskError::Corrupt(_), Some(damage)) if can_be_repaired => {
-            DiskError::Damaged(format!("{REPAIR_ADVICE}. Cause: {error}"), damage)
+        (DiskError::Corrupt(Diagnosis { cause, .. }), Some(damage)) if can_be_repaired => {
+            let advice = Some(REPAIR_ADVICE.to_owned());
+            DiskError::Damaged(Diagnosis { cause, advice, leads_with_advice: true }, damage)
         }
-        (DiskError::Corrupt(text), Some(damage)) => DiskError::Damaged(text, damage),
+        (DiskError::Corrupt(diagnosis), Some(damage)) => DiskError::Damaged(diagnosis, damage),
         (other, _) => other,
     }
 }
 
 pub fn disk_error(error: &StoreError) -> DiskError {
-    let text = error.remedy().map_or_else(|| error.to_string(), |remedy| format!("{error}. {remedy}"));
+    let diagnosis = Diagnosis { cause: error.to_string(), advice: error.remedy(), leads_with_advice: false };
+    let text = diagnosis.to_string();
     match error {
         StoreError::NoSpace { .. } => DiskError::NoSpace(text),
         StoreError::SyncFailed { .. } | StoreError::Dead { .. } => DiskError::SyncFailed(text),
@@ -299,7 +301,7 @@ pub fn disk_error(error: &StoreError) -> DiskError {
         | StoreError::Incomplete { .. }
         | StoreError::Gap { .. }
         | StoreError::TruncateImpossible { .. }
-        | StoreError::Config { .. } => DiskError::Corrupt(text),
+        | StoreError::Config { .. } => DiskError::Corrupt(diagnosis),
     }
 }
 

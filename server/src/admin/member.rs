@@ -6,8 +6,8 @@ use std::sync::atomic::Ordering;
 
 use serde_json::{Value, json};
 use zk_core::client::why_no_keeper_features;
-use zk_core::input::{DiskHeadroom, LogPosition};
-use zk_core::peer_status::{PeerStatus, Resync, ResyncPhase, Role};
+use zk_core::input::{Diagnosis, DiskHeadroom, LogPosition};
+use zk_core::peer_status::{DataProblem, PeerStatus, Resync, ResyncPhase, Role};
 use zk_member_api::{self as api, Digest, DiskState, ResyncReport, SelfCheck, ServerStatus, Zxid};
 
 use super::context::Admin;
@@ -45,6 +45,15 @@ fn resync_status(resync: &Resync, wall_ms: i64) -> ResyncReport {
         quarantine: text(&resync.quarantine),
         error: text(&resync.error),
     }
+}
+
+fn data_problem(problem: &DataProblem) -> api::DataProblem {
+    let (state, Diagnosis { cause, advice, .. }) = match problem {
+        DataProblem::Unverified(wait) => (api::DataState::Unverified, Diagnosis::from(&**wait)),
+        DataProblem::Damaged(why) => (api::DataState::Damaged, why.clone()),
+        DataProblem::Diverged(why) => (api::DataState::Diverged, why.clone()),
+    };
+    api::DataProblem { state, cause, advice }
 }
 
 /// The answer, from data that [`Admin::status_with_disk`] has just read.
@@ -101,8 +110,9 @@ pub(super) fn server_status(admin: &Admin, peer_status: &PeerStatus) -> ServerSt
         draining: peer_status.draining,
         fenced: peer_status.fence.is_some(),
         fence_reason: peer_status.fence.as_deref().map(str::to_owned),
-        data_error: peer_status.unusable.as_deref().map(str::to_owned),
-        diverged: peer_status.diverged,
+        data_problem: peer_status.unusable.as_ref().map(data_problem),
+        data_error: peer_status.unusable.as_ref().map(ToString::to_string),
+        diverged: matches!(peer_status.unusable, Some(DataProblem::Diverged(_))),
         doubt: peer_status.suspected_divergence.map(|suspicion| suspicion.to_string()),
         trusted: peer_status.trusted,
         promised: peer_status.last_acked.map(api_position),

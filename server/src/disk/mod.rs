@@ -381,7 +381,7 @@ impl Storage {
                 (DiskError::Damaged(..), _) | (_, StoreError::Corrupt { .. } | StoreError::Gap { .. }) => {
                     self.status.count_scrub_fault()
                 }
-                (DiskError::Corrupt(text), StoreError::Access { file, .. }) => *text += &owner(file),
+                (DiskError::Corrupt(why), StoreError::Access { file, .. }) => why.cause += &owner(file),
                 _ => {}
             }
             error!(%error, "disk operation failed");

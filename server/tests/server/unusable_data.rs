@@ -29,6 +29,11 @@ fn begins_again(member: &Member, says: &str) {
         server_status["data_error"].as_str().is_some_and(|error| error.contains(says)),
         "{server_status:#}"
     );
+    let problem = &server_status["data_problem"];
+    let cause = problem["cause"].as_str().expect("a cause");
+    assert_eq!(problem["state"], "damaged");
+    assert!(cause.contains(says) && !cause.contains("change no file"), "{problem:#}");
+
     let ask = |action: &str| {
         http_post(member.admin_port, &format!("/acts/{action}"), Some(TOKEN), "{}").expect("answer")
     };

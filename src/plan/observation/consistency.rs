@@ -64,6 +64,11 @@ impl<'a> Comparison<'a> {
             if status.doubt.is_some() {
                 continue;
             }
+            // Files that wait may be of another history, in which the same zxid is another transaction. A difference would
+            // show no fault, and a resync would replace good files.
+            if member.data == MemberData::Unverified {
+                continue;
+            }
             for digest in &status.digests {
                 let by_digest = groups.entry((digest.zxid, digest.version)).or_default();
                 by_digest.entry(&digest.digest).or_default().insert(member.id);

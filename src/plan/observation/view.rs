@@ -494,14 +494,20 @@ impl<'a> MemberView<'a> {
         ids.map(|id| MemberId(id.cast_unsigned()))
     }
 
-    /// Why its data cannot be used. The member's text begins with advice for servers that run without the operator, and the
-    /// result omits that advice.
+    /// Why its data cannot be used. The member's advice is left out, because it is for servers that run without the operator.
     pub(crate) fn why_unusable(&self) -> Option<&str> {
-        if !self.unusable() {
-            return None;
-        }
-        let told = self.server_status()?.data_error.as_deref()?;
-        Some(told.split_once("Cause: ").map_or(told, |(_, cause)| cause))
+        // A server of 0.5.0 does not send the cause apart from that advice.
+        self.unusable().then(|| self.cause_of_data_problem().unwrap_or("see the member's log"))
+    }
+
+    /// What it has found in its files, or why it waits with them.
+    pub(crate) fn cause_of_data_problem(&self) -> Option<&str> {
+        Some(&self.server_status()?.data_problem.as_ref()?.cause)
+    }
+
+    /// Whether it waits with intact files, and names no member whose return would end that.
+    pub(crate) fn waits_for_no_member(&self) -> bool {
+        self.data == MemberData::Unverified && self.awaited_members().next().is_none()
     }
 
     /// Whether it is *stuck*: its resync has lasted for at least `seconds`, and it is not fenced. Its template may keep it from

@@ -133,6 +133,9 @@ fn reported_state(
     server: &ServerStatus,
 ) -> Option<BadState> {
     // Such files are not damaged, so the member only counts as away.
+    if member.waits_for_no_member() {
+        return Some(BadState::new(Reason::VotersNotSynced, "does not vote, although its files are intact"));
+    }
     if member.data == MemberData::Unverified {
         let awaited = context.pods(member.awaited_members());
         let predicate = format!("waits for {awaited}, because its files may be an older copy");
@@ -198,15 +201,18 @@ fn explain(context: &ReconcileContext<'_>, member: &MemberView<'_>, reason: Reas
             unbound_pvc(context, member.id).unwrap_or_default()
         }
         Reason::MemberNotReady => format!("Kubernetes reports: {}.", member.unready().unwrap_or_default()),
+        // Only the member knows what ends such a wait.
+        Reason::VotersNotSynced if member.waits_for_no_member() => {
+            let cause = shortened(member.cause_of_data_problem().unwrap_or_default(), CAUSE_MAX, "..");
+            format!("Cause: {cause}.")
+        }
         Reason::Resyncing | Reason::VotersNotSynced => {
             let progress = member.server_status().and_then(|server| server.synchronization.as_ref());
             progress.map(|what| format!("It {}.", shortened(what, CAUSE_MAX, ".."))).unwrap_or_default()
         }
         Reason::MembersDivergent => repair_outlook(context, member),
         Reason::DataUnusable => {
-            let first_sentence =
-                member.why_unusable().and_then(|why| why.split(". ").next()).unwrap_or_default();
-            let cause = shortened(first_sentence, CAUSE_MAX, "..");
+            let cause = shortened(member.why_unusable().unwrap_or_default(), CAUSE_MAX, "..");
             format!("Cause: {cause}. {}", repair_outlook(context, member))
         }
         _ => String::new(),

@@ -136,6 +136,7 @@ fn unusual_state(
 
     let is_divergent = context.consistency.wrong().contains(&member.id);
     match member.data {
+        MemberData::Unverified if member.waits_for_no_member() => Some("waits with intact files".to_owned()),
         MemberData::Unverified => Some(format!("waits for {}", context.pods(member.awaited_members()))),
         MemberData::Damaged => Some(format!("data cannot be used: {}", member.why_unusable()?)),
         MemberData::Suspected => Some(MemberState::InDoubt.to_string()),

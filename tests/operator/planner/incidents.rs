@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use zk_crd::ResyncPolicy;
+use zk_member_api::DataState;
 use zk_plan::status::text::text;
-use zk_plan::{Layout, MemberId, Process};
+use zk_plan::{Layout, MemberId, Process, Role};
 
 use crate::disk::with_volumes;
-use crate::fake::{Fake, Quality};
+use crate::fake::{Fake, Quality, State, ensemble, report_problem};
 use crate::progress::{all_differ, disks_fill, two_nodes_are_lost, two_volumes_are_damaged};
 
 type Scenario = fn(&mut Fake);
@@ -115,7 +116,7 @@ fn a_damaged_member_names_its_file_and_the_member_that_has_its_writes() {
             .into_iter()
             .for_each(|member| (member.server_status, member.server_ready) = (None, false));
         for server_status in damaged.filter_map(|member| member.server_status.as_mut()) {
-            server_status.data_error = Some("change no file. Cause: log.1 is damaged".to_owned());
+            report_problem(server_status, DataState::Damaged, "log.1 is damaged");
         }
     });
     fake.run(50);
@@ -123,4 +124,35 @@ fn a_damaged_member_names_its_file_and_the_member_that_has_its_writes() {
     assert!(shown.contains("Cause: log.1 is damaged.") && shown.contains("Bring back"), "{shown}");
     let status = serde_json::to_string(&fake.ensemble.status).expect("a status");
     assert!(!status.contains("change no file"), "{status}");
+}
+
+#[test]
+fn a_damaged_member_of_the_last_release_is_repaired_without_its_text() {
+    let mut fake = Fake::settled(ensemble(3, 0));
+    fake.member(2).lie = Some(|server_status| server_status.data_problem = None);
+    (fake.member(2).store.unusable, fake.member(2).state) = (true, State::Looking);
+
+    let status = serde_json::to_string(&fake.pass().status).expect("a status");
+    assert!(status.contains("see the member's log") && !status.contains("change no file"), "{status}");
+
+    fake.run(120);
+    assert!(fake.done() && !fake.member(2).store.unusable, "{}", fake.picture());
+}
+
+#[test]
+fn intact_files_that_wait_for_no_member_are_neither_damaged_nor_divergent() {
+    let mut fake = Fake::settled(ensemble(3, 0));
+    fake.member(2).lie = Some(|server_status| {
+        (server_status.role, server_status.synced, server_status.leader_id) = (Role::Unusable, false, None);
+        server_status.digests.iter_mut().for_each(|digest| digest.digest = "0x1".to_owned());
+        report_problem(server_status, DataState::Unverified, "its history is another one. Choose one");
+    });
+
+    let status = fake.wait(400).status;
+
+    assert_eq!(fake.log, [""; 0]);
+    let shown = text(&fake.ensemble, &[], fake.now);
+    assert!(shown.contains("zoo-2 does not vote, although its files are intact"), "{shown}");
+    assert!(shown.contains("Cause: its history is another one. Choose one."), "{shown}");
+    assert_eq!(Vec::from_iter(status.problems.iter().map(|one| one.reason.to_string())), ["VotersNotSynced"]);
 }

@@ -6,6 +6,7 @@
 use std::panic::{UnwindSafe, catch_unwind};
 
 use zk_crd::{ResyncPolicy, ZkEnsemble};
+use zk_member_api::DataState;
 use zk_plan::{
     Ensemble, MemberId, Observed, Process, ResyncPhase, ResyncReport, Revision, Role, ServerStatus, Step,
     Timestamp,
@@ -13,7 +14,7 @@ use zk_plan::{
 
 use self::Wrong::{Decides, Reads};
 use crate::beginnings::all_server_statuses;
-use crate::fake::{Fake, Mutant, Quality, State, Store, ensemble};
+use crate::fake::{Fake, Mutant, Quality, State, Store, ensemble, report_problem};
 use crate::planned::{Plan, plan};
 use crate::walk::{SEEDS, walk};
 
@@ -303,7 +304,7 @@ fn not_joined_means_unusable(observed: &mut Observed) {
     for server_status in all_server_statuses(observed)
         .filter(|server_status| server_status.role == Role::Looking && server_status.resync.is_none())
     {
-        server_status.data_error = Some("it has not joined".to_owned());
+        report_problem(server_status, DataState::Damaged, "it has not joined");
     }
 }
 

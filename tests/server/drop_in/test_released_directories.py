@@ -193,6 +193,8 @@ def test_a_restore_that_waits_for_the_other_voters_goes_on(hosts, way):
     for impl in way:
         switch(hosts, impl)
         assert_none_serves(hosts, 1)
+        if impl == OURS:
+            assert hosts[1].facts()["data_problem"]["state"] == "unverified"
     assert_both_serve(hosts, OLD)
 
 

@@ -43,7 +43,7 @@ use zk_jute::{ServerId, Zxid};
 use crate::config::{Membership, PeerConfig};
 use crate::effect::{Effect, HaltReason};
 use crate::election::{Election, ElectionOutcome, Round, Vote};
-use crate::input::{LinkEvent, LinkId};
+use crate::input::{Diagnosis, LinkEvent, LinkId};
 use crate::intake::AcceptedInputs;
 use crate::job::{JobProduct, JobResult};
 use crate::mutants::{mutant, mutate};
@@ -103,7 +103,7 @@ impl RoleState {
 /// Why the data on disk is *unusable*: it is damaged, or it has diverged. See [`unusable`].
 #[derive(Debug)]
 struct UnusableData {
-    why: Arc<str>,
+    why: Diagnosis,
     /// How far the member may have acknowledged transactions: exactly, as a lower bound, or unknown.
     last_acked: LastAcked,
     /// The member knows that the history is committed up to here; see [`zk_jute::damage::Damage::committed`].

@@ -6,7 +6,7 @@ use zk_jute::{ServerId, Zxid};
 
 use super::{Peer, RoleState};
 use crate::config::Membership;
-use crate::peer_status::{LearnerStatus, PeerStatus, Role, SessionExpiries};
+use crate::peer_status::{DataProblem, LearnerStatus, PeerStatus, Role, SessionExpiries};
 use crate::session::{Expiries, LocalSessions};
 use crate::shared::Service;
 use crate::zab::leader::LeaderPhase;
@@ -20,11 +20,10 @@ impl Peer {
         let member = &self.member;
         // Why the member does not vote with its own log in the running election, if so.
         let waits = self.own_wait();
-        // Restored files may lack acknowledged writes, so the member asks the other voters before it votes. To an operator, files
-        // that wait in this way are data that the member cannot use. A member that has lost its files (`no_history`), or has
-        // never logged anything (`has_empty_history`), waits too, but has no such data.
-        let unverified =
-            waits.clone().filter(|_| !member.data_state.no_history() && !member.has_empty_history());
+        // A member that has lost its files (`no_history`), or has never logged anything (`has_empty_history`), waits too, but has
+        // no data that could be unverified.
+        let has_data = !member.data_state.no_history() && !member.has_empty_history();
+        let unverified = waits.clone().filter(|_| has_data).map(DataProblem::Unverified);
         PeerStatus {
             role: if unverified.is_some() { Role::Unusable } else { self.public_role() },
             waits,
@@ -58,8 +57,7 @@ impl Peer {
             fence: member.data_state.fence().cloned(),
             resync: member.resync.clone(),
             absent_voters: self.unusable().map(|_| self.absent_voters()).unwrap_or_default(),
-            unusable: self.unusable().map(|unusable| Arc::clone(&unusable.why)).or(unverified),
-            diverged: self.unusable().is_some_and(|unusable| unusable.diverged),
+            unusable: self.fault_of_data().or(unverified),
             suspected_divergence: member.data_state.suspected_divergence(),
             // A person has said that its data counts in spite of that suspicion.
             trusted: member.data_state.is_trusted(),
@@ -79,6 +77,12 @@ impl Peer {
             // A follower with a slow disk takes no clients. The flag gives that reason, so a member that serves omits it.
             disk_slow: member.disk_lag.is_slow() && !member.shared.is_serving(),
         }
+    }
+
+    fn fault_of_data(&self) -> Option<DataProblem> {
+        let unusable = self.unusable()?;
+        let why = unusable.why.clone();
+        Some(if unusable.diverged { DataProblem::Diverged(why) } else { DataProblem::Damaged(why) })
     }
 
     fn awaited_members(&self) -> Vec<ServerId> {

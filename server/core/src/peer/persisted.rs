@@ -156,7 +156,7 @@ impl Peer {
         let Some(cutting) = self.member.io.fail(io) else { return };
         self.action_failed(parts, io, &error);
         parts.out.emit(Effect::Observe(match &error {
-            DiskError::Damaged(text, damage) if damage.diverged => Observation::Diverged(text.clone()),
+            DiskError::Damaged(text, damage) if damage.diverged => Observation::Diverged(text.to_string()),
             _ => Observation::DiskFault(error.to_string()),
         }));
 

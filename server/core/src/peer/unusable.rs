@@ -12,7 +12,6 @@
 //! for a candidate that has as much. So one intact member is enough to repair a majority. Without an intact one, the members
 //! repair each other's logs: see [`super::log_repair`].
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use zk_jute::Zxid;
@@ -24,6 +23,7 @@ use super::{CtxParts, Peer, RoleState, UnusableData};
 use crate::admin_actions::AdminAction;
 use crate::config::OnUnusable;
 use crate::effect::HaltReason;
+use crate::input::Diagnosis;
 use crate::mutants::{mutant, mutate};
 use crate::role::Role;
 use crate::time::Instant;
@@ -34,7 +34,12 @@ const OPERATOR_GRACE_MS: u64 = 30_000;
 
 impl Peer {
     /// What was read from disk cannot be used because of `why`.
-    pub(super) fn found_unusable(&mut self, parts: &mut CtxParts<'_>, why: String, damage: Option<Damage>) {
+    pub(super) fn found_unusable(
+        &mut self,
+        parts: &mut CtxParts<'_>,
+        why: Diagnosis,
+        damage: Option<Damage>,
+    ) {
         // Without `damage`, the cause may be a wrong setting, such as the directory of another member. No resync repairs that.
         let has_other_voters = self.member.quorum().voters().into_iter().any(|id| id != self.member.my_id());
         let can_resync = damage.is_some() && has_other_voters;
@@ -44,13 +49,13 @@ impl Peer {
         let is_standalone = self.member.config.membership.is_none();
         // A standalone server has no leader to take a snapshot from.
         if !stays_up || is_standalone || self.drain.is_some() {
-            return self.halt(parts, HaltReason::CorruptData(why));
+            return self.halt(parts, HaltReason::CorruptData(why.to_string()));
         }
 
         if !matches!(self.role, RoleState::Loading) {
             // The member reads its disk again, as after a start. If only writes fail, that finds no fault, and the member would
             // vote and fail again at once. That can keep the others from electing a leader, so it backs off first.
-            return self.give_up(parts, &why);
+            return self.give_up(parts, &why.to_string());
         }
 
         // This member will neither lead nor elect, so the learners and the votes that have waited for its election are of no use.
@@ -82,14 +87,8 @@ impl Peer {
 
         let delay_ms = if resyncs_at_once { 0 } else { OPERATOR_GRACE_MS };
         let resyncs_at = can_resync.then_some(parts.now.mono.plus_ms(delay_ms));
-        self.role = RoleState::Unusable(UnusableData {
-            why: why.into(),
-            last_acked,
-            committed,
-            diverged,
-            resyncs_at,
-            repair,
-        });
+        self.role =
+            RoleState::Unusable(UnusableData { why, last_acked, committed, diverged, resyncs_at, repair });
         self.role_changed(parts.out, Role::Unusable, self.member.epochs().current);
 
         // This member begins no role, so it does here what `begin` would do: it answers a request for a fence, adopts a newer
@@ -185,7 +184,7 @@ impl Peer {
             return;
         }
 
-        let action = AdminAction::Resync { reason: Arc::clone(&unusable.why) };
+        let action = AdminAction::Resync { reason: unusable.why.to_string().into() };
         // The action has no id, because no caller waits for its answer.
         self.running_action = Some(PendingAction { id: None, action, step: ActionStep::Waiting });
         self.begin_action(parts);

@@ -427,8 +427,8 @@ impl Admin<'_> {
             peer_status.suspected_divergence.map(|suspicion| format!("{suspicion}: `zk-server trust`"));
         peer_status
             .unusable
-            .or(peer_status.waits)
-            .map(|text| text.to_string())
+            .map(|problem| problem.to_string())
+            .or(peer_status.waits.map(|text| text.to_string()))
             .or(suspicion)
             .or(node.advice.clone())
     }

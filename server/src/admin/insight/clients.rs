@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use zk_core::client::{Account, AccountCounts};
 use zk_core::input::DiskHeadroom;
-use zk_core::peer_status::{PeerStatus, Resync, Role};
+use zk_core::peer_status::{DataProblem, PeerStatus, Resync, Role};
 use zk_core::tree::{DataTree, TenantShare, Usage};
 use zk_jute::SessionId;
 use zk_member_api::Share;
@@ -31,8 +31,7 @@ fn obstacle(admin: &Admin, peer_status: &PeerStatus) -> Option<String> {
         (PeerStatus { draining: true, .. }, _) => "is stopping".to_owned(),
         (PeerStatus { fence: Some(why), .. }, _) if why.is_empty() => "is fenced".to_owned(),
         (PeerStatus { fence: Some(why), .. }, _) => format!("is fenced: {why}"),
-        // Files that only wait for other voters count as unusable too.
-        (PeerStatus { unusable: Some(_), waits: Some(why), .. }, _) => format!("waits: {why}"),
+        (PeerStatus { unusable: Some(DataProblem::Unverified(why)), .. }, _) => format!("waits: {why}"),
         (PeerStatus { unusable: Some(why), absent_voters, .. }, _) if !absent_voters.is_empty() => {
             let absent: Vec<String> = absent_voters.iter().map(ToString::to_string).collect();
             format!("cannot use its data, and has no answer from server {}: {why}", absent.join(", "))

@@ -35,6 +35,7 @@ use self::absences::Absences;
 use self::clock::Clock;
 pub(crate) use self::clock::OUTAGE_SECONDS;
 pub(crate) use self::disks::Disks;
+pub(crate) use self::observe::report_problem;
 pub(crate) use self::origin::{Mutant, OldVoters, Origin};
 pub(crate) use self::settings::REFUSED;
 use crate::planned::{Plan, plan};

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use zk_member_api::EpochEnd;
+use zk_member_api::{DataProblem, DataState, EpochEnd};
 use zk_plan::{
     Digest, DiskState, Ensemble, Layout, MemberId, MemoryStatus, Node, Observed, ObservedMember, OwnCaState,
     Process, ResyncReport, Role, SecretContents, SelfCheck, ServerStatus, Zxid, secrets_of,
@@ -241,7 +241,6 @@ impl Fake {
             trusted: store.trusted,
             heals_alone: store.heals_alone,
             secret_session_passwords: true,
-            data_error: store.unusable.then(|| "history has a gap after 0x100000007".to_owned()),
             ..ServerStatus::default()
         };
         server_status.resync = store.resync.map(|(phase, since)| ResyncReport {
@@ -249,6 +248,10 @@ impl Fake {
             decided_ms_ago: u64::try_from(self.now.duration_since(since).as_millis()).expect("the past"),
             ..ResyncReport::default()
         });
+        if store.unusable {
+            let state = if store.diverged { DataState::Diverged } else { DataState::Damaged };
+            report_problem(&mut server_status, state, "history has a gap after 0x100000007");
+        }
         self.tell_wait(member, &mut server_status);
         self.tell_disk(id, &mut server_status);
         server_status.self_check = self_check(member, server_status.resync.as_ref());
@@ -260,6 +263,14 @@ impl Fake {
         }
         server_status
     }
+}
+
+/// Sets the fields as a server does.
+pub(crate) fn report_problem(server_status: &mut ServerStatus, state: DataState, cause: &str) {
+    let advice = (state != DataState::Unverified).then(|| "change no file".to_owned());
+    let prefix = advice.as_ref().map(|advice| format!("{advice}. Cause: ")).unwrap_or_default();
+    server_status.data_error = Some(prefix + cause);
+    server_status.data_problem = Some(DataProblem { state, cause: cause.to_owned(), advice });
 }
 
 /// For a minute after a resync, the last check may be one of the old files.

@@ -1,9 +1,10 @@
 //! How a member of the fake ensemble waits for absent voters, if it is empty or its files are a copy. No timer ends that wait.
 
+use zk_member_api::DataState;
 use zk_plan::{MemberId, Role, ServerStatus};
 
 use super::life::understand;
-use super::{Fake, FakeMember, Quality, State};
+use super::{Fake, FakeMember, Quality, State, report_problem};
 
 impl Fake {
     /// Restarts a member on a copy of its files, as after a restore by Velero.
@@ -88,7 +89,7 @@ impl Fake {
         status.awaited_members = self.awaited_by(status.my_id).iter().map(|id| id.0.cast_signed()).collect();
         if store.is_unverified && !status.awaited_members.is_empty() {
             status.role = Role::Unusable;
-            status.data_error = Some("the files of this member are a copy, so it waits".to_owned());
+            report_problem(status, DataState::Unverified, "the files of this member are a copy, so it waits");
         }
     }
 
