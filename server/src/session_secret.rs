@@ -90,7 +90,8 @@ impl KeyringWriter {
         drop(self.keyrings.send(keyring));
     }
 
-    /// Blocks for one write. That happens once in the life of an ensemble, before it serves, so the thread has nothing to write yet.
+    /// Blocks for one write. That happens once for each history, before the member serves it. The thread repeats the write, so an
+    /// earlier keyring that it still had to store does not stay.
     pub(crate) fn store_first(&self, keyring: Keyring) {
         // The thread reports a failure, and tries again.
         drop(write(&self.data_dir, &keyring));

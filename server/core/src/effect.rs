@@ -108,7 +108,8 @@ pub enum Effect {
     /// Store the keyring beside the ordered disk operations, and try again if that fails. Then set
     /// [`crate::session::secret::GeneratedSecret::stored`].
     StoreKeyring(Keyring),
-    /// The same, but make the first attempt before any later effect. This is the only copy of a key that is in use.
+    /// The same, but make the first attempt before any later effect. This is the only copy of a key that is in use, or it
+    /// replaces a foreign keyring.
     StoreFirstKeyring(Keyring),
     /// Answers [`crate::Input::Action`].
     ActionDone {

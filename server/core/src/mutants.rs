@@ -157,6 +157,7 @@ pub const ALL: &[(&str, &str)] = &[
         "a damaged member helps to elect a leader that lacks what it acknowledged",
     ),
     ("damaged_members_do_not_vote", "one intact member cannot repair a damaged majority"),
+    ("foreign_key_is_merged", "a new host with the secret of another ensemble makes all sessions guessable"),
     ("fence_forgotten", "a fenced member takes part again after a restart"),
     ("commit_without_quorum", "a proposal is committed one acknowledgement short of a quorum"),
     ("forward_gap", "one proposal is left out of a learner's stream (ZOOKEEPER-4925)"),

@@ -17,6 +17,8 @@ pub(crate) struct Secrets {
     pub dialled: BTreeMap<usize, (i64, u64, u64)>,
     /// The sessions that such clients have opened, with that phase.
     pub protected: BTreeMap<SessionId, u64>,
+    /// The keyring that a new host has brought from elsewhere, until another member has taken it in.
+    pub foreign: Option<Keyring>,
 }
 
 #[derive(Debug, Default)]

@@ -94,10 +94,14 @@ impl Admin {
         self.tls.iter().find(|(port, _)| *port == "client").map(|(_, tls)| tls)
     }
 
-    /// Whether a new session gets a secret password, and cannot be resumed with Java's.
+    /// Whether Java's password resumes neither a new session nor an open one.
     pub(super) fn has_secret_session_passwords(&self) -> bool {
-        self.config.live.get().session_passwords.refuse_upstream()
-            || self.shared.session_secret.read().keyring().is_in_use()
+        if self.config.live.get().session_passwords.refuse_upstream() {
+            return true;
+        }
+
+        let keyring = self.shared.session_secret.read().keyring().clone();
+        keyring.is_in_use() && self.tree().sessions().all(|(session, _)| keyring.protects(session))
     }
 
     /// See [`ReportMemory::reserve`].

@@ -55,7 +55,12 @@ def is_secret(member):
 
 
 def wait_secret(members, expected=True):
-    wait_until(lambda: all(is_secret(member) is expected for member in members), 30, f"secret_session_passwords is {expected}", pause_s=0.1)
+    """Reads the phase in the file, because the status also depends on the open sessions."""
+
+    def is_in_use(member):
+        return (member.data / FILE).exists() and int((member.data / FILE).read_text().split()[0]) % 2 == 1
+
+    wait_until(lambda: all(is_in_use(member) is expected for member in members), 30, f"the use of the secret is {expected}", pause_s=0.1)
 
 
 def assert_protected(owner, members):
@@ -97,6 +102,71 @@ def test_a_standalone_server_protects_its_first_session_through_a_kill_and_can_g
     member.stop()
     member.impl = JAVA
     owner.resume(member.start())
+
+
+def earliest_owner(member):
+    def connect():
+        with contextlib.suppress(wire.Closed, OSError):
+            return Owner(member)
+
+    return wait_until(connect, 60, "the first session", pause_s=0.001)
+
+
+def keyring(member):
+    return (member.data / FILE).read_text()
+
+
+@pytest.mark.parametrize("all_restart", (False, True))
+def test_a_host_that_has_run_standalone_takes_the_secret_of_its_ensemble(make_ensemble, tmp_path, all_restart):
+    """Fault: its key ended the use of the secret, so Java's password resumed each open session."""
+    elsewhere = Member(tmp_path / "elsewhere", OURS).start()
+    wait_secret([elsewhere])
+    elsewhere.stop()
+
+    ensemble = make_ensemble([OURS] * 3, PATIENT).start()
+    wait_secret(ensemble.members)
+    owner, before = Owner(ensemble[2]), keyring(ensemble[2])
+
+    for member in ensemble.members if all_restart else [ensemble[1]]:
+        member.stop()
+    shutil.rmtree(ensemble[1].data / "version-2")
+    shutil.copy(elsewhere.data / FILE, ensemble[1].data)
+    ensemble.start()
+
+    assert_protected(owner, ensemble.members)
+    assert [keyring(member) for member in ensemble.members] == [before] * 3
+
+
+def test_the_first_session_after_a_restore_to_new_disks_is_protected(make_ensemble, tmp_path):
+    """Fault: the use began a second after the service, when the waiting clients had Java's password already."""
+    ensemble = make_ensemble([OURS] * 3, PATIENT).start()
+    restored = Owner(ensemble[1])
+    ensemble.stop()
+    backup = shutil.copytree(ensemble[1].data / "version-2", tmp_path / "backup")
+    for member in ensemble.members:
+        shutil.rmtree(member.data / "version-2")
+        (member.data / FILE).unlink()
+        shutil.copytree(backup, member.data / "version-2")
+    for member in ensemble.members:
+        member.launch()
+
+    owner = earliest_owner(ensemble[1])
+    assert not owner.is_guessable
+    assert_protected(owner, ensemble.wait_ready().members)
+    assert owner.session >> 48 != restored.session >> 48, "a session from before the restore has this tag"
+
+
+def test_the_status_claims_secret_passwords_only_when_the_last_guessable_session_has_ended(make_ensemble):
+    ensemble = make_ensemble([OURS] * 3, PATIENT | {"autoSessionSecret": "false"}).start()
+    early = Owner(ensemble[1])
+    roll(ensemble, [early])
+    wait_secret(ensemble.members)
+    assert early.is_guessable and not Owner(ensemble[1]).is_guessable
+    assert [is_secret(member) for member in ensemble.members] == [False] * 3
+
+    with contextlib.closing(wire.Connection(ensemble[1].port, 10_000, early.session, early.password)) as connection:
+        connection.call("closeSession", b"")
+    wait_until(lambda: all(is_secret(member) for member in ensemble.members), 30, "the status of all members", pause_s=0.1)
 
 
 def test_members_that_lose_the_secret_get_it_back_and_an_absent_one_does_not_end_its_use(make_ensemble):

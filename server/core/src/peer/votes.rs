@@ -36,8 +36,8 @@ impl Peer {
             return;
         }
 
-        if notification.state == PeerState::Looking && !VoteFlag::WantsSecret.is_in(notification) {
-            self.member.forgo_first_secret();
+        if notification.state == PeerState::Looking {
+            self.member.heard_of_first_secret(from, VoteFlag::WantsSecret.is_in(notification));
         }
 
         let report = HistoryReport::read(notification);

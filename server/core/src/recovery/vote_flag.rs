@@ -16,7 +16,7 @@ pub(crate) enum VoteFlag {
     Empty,
     /// The sender has logged a proposal that takes its vote away. If that is committed, the sender cannot lead.
     Leaving,
-    /// The sender is new, and would use a generated secret for the passwords of sessions from the start.
+    /// The sender has no key, and would use a generated secret for the passwords of sessions from the start.
     WantsSecret,
     /// The sender asks without a plan to give up its data, for example at its first start. So a reconfiguration may count on it.
     KeepsData,

@@ -4,7 +4,7 @@
 //! (`zab/member/session_secret.rs`), and each stores it in a file of its own.
 //!
 //! Two guarantees hold. While a keyring is in use, Java's password resumes no session that was opened in that phase. And a
-//! password that any member has given out stays right for as long as one member has the keyring.
+//! password that the ensemble has given out stays right for as long as one of the members that elect a leader has the keyring.
 
 use std::collections::BTreeSet;
 use std::fmt::{self, Write as _};
@@ -15,7 +15,7 @@ use zk_jute::{SessionId, session_password};
 use super::passwords::{SessionPasswords, keyed_password};
 use crate::mutants::{mutant, mutate};
 
-/// An ensemble has one key, and one more for each directory that has come to it from another ensemble.
+/// An ensemble has one key, and one more for each foreign one that it could not tell from its own.
 const KEYS_MAX: usize = 8;
 /// No ensemble gets this far, and the limit keeps a peer's number from overflowing.
 const PHASE_MAX: u64 = 1 << 48;
@@ -84,9 +84,11 @@ impl Keyring {
         Self { phase: 0, keys: BTreeSet::from([key]) }
     }
 
-    /// The keyring of a new ensemble, which has no session yet.
-    pub(crate) fn in_use_with(key: SecretKey) -> Self {
-        Self { phase: 1, ..Self::with_key(key) }
+    /// The first keyring of an ensemble, which is in use at once. `None` if the open sessions have `taken` all tags.
+    pub(crate) fn in_use_with(key: SecretKey, taken: &BTreeSet<SessionTag>) -> Option<Self> {
+        let mut keyring = Self::with_key(key);
+        keyring.phase = keyring.next_free_phase(taken)? + 1;
+        Some(keyring)
     }
 
     pub const fn phase(&self) -> u64 {
@@ -99,6 +101,22 @@ impl Keyring {
 
     pub fn has_key(&self) -> bool {
         !self.keys.is_empty()
+    }
+
+    /// True if both have keys, and none in common. Members pass on all their keys, so two such keyrings belong to different
+    /// histories, such as an ensemble and a host that has once run standalone.
+    pub fn is_foreign_to(&self, other: &Self) -> bool {
+        self.has_key() && other.has_key() && self.keys.is_disjoint(&other.keys)
+    }
+
+    /// True if this keyring is in use, and `other` is foreign to it.
+    pub(crate) fn displaces(&self, other: &Self) -> bool {
+        self.is_in_use() && self.is_foreign_to(other)
+    }
+
+    /// True if `session` was opened in the present use, so that Java's password does not resume it.
+    pub fn protects(&self, session: SessionId) -> bool {
+        self.is_in_use() && SessionTag::of(session) == self.tag_in_use()
     }
 
     /// The phase and the keys, as members send and store them. The text is as secret as the keys.
@@ -151,13 +169,18 @@ impl Keyring {
             return;
         }
 
-        // The client of an open session may have Java's password, so the use needs a tag that no such session has.
-        let mut even_phases = (self.phase..).step_by(2).take(SessionTag::COUNT.into());
-        match even_phases.find(|phase| !taken.contains(&SessionTag::of_phase(*phase))) {
+        match self.next_free_phase(taken) {
             Some(free) if free == self.phase => self.phase += 1,
             Some(free) => self.phase = free,
             None => {}
         }
+    }
+
+    /// The client of an open session may have Java's password, so a use needs a tag that no such session has. Returns the even
+    /// phase before such a use.
+    fn next_free_phase(&self, taken: &BTreeSet<SessionTag>) -> Option<u64> {
+        let mut even_phases = (self.phase..).step_by(2).take(SessionTag::COUNT.into());
+        even_phases.find(|phase| !taken.contains(&SessionTag::of_phase(*phase)))
     }
 
     /// The password that a client gets with its session. `configured` serves the sessions of other phases.
@@ -186,7 +209,7 @@ impl Keyring {
         }
 
         // That is what a stranger sends. But its owner sends it too, after another member has ended the use.
-        let needs_secret = tag.is_some() && tag == self.tag_in_use();
+        let needs_secret = self.protects(session);
         mutate!(mutant!("java_password_stays_right") => needs_secret = false);
         if needs_secret && password == session_password(session) {
             return PasswordVerdict::Unproven;
@@ -302,6 +325,15 @@ mod tests {
             own.advance(SecretKey(10), &taken);
             assert_eq!(own, keyring(expected));
         }
+        assert_eq!(Keyring::in_use_with(SecretKey(10), &taken), Some(own));
+    }
+
+    #[test]
+    fn only_a_keyring_in_use_displaces_another_and_only_a_foreign_one() {
+        let displaced =
+            ["0", "0 b", "9 b", "4 a", "4 a b"].map(|other| keyring("3 a").displaces(&keyring(other)));
+        assert_eq!(displaced, [false, true, true, false, false]);
+        assert!(!keyring("2 a").displaces(&keyring("1 b")));
     }
 
     #[test]

@@ -1,7 +1,8 @@
-//! The file of the generated secret, the settings that end its use, and two checks.
+//! The file of the generated secret, the settings that end its use, and three checks.
 //!
 //! - StrangerIsRefused: Java's password resumes no session that was opened in the present use of the secret.
 //! - OwnerIsAdmitted: no member refuses the password that a client has got, except one that lags behind the newest phase.
+//! - ForeignKeyStaysOut: a member that serves with the secret in use takes in no key of another ensemble.
 //!
 //! The file is not on the simulated disk, and a start draws from a stream of its own, so neither moves other random choices.
 
@@ -29,9 +30,14 @@ impl World {
         // No design survives the loss of all copies, so only one member loses its file, and only while the others stay members.
         let others_stay =
             !self.options.standalone && self.options.is_voter(2) && !self.options.rules.reconfig_enabled;
+        let foreign = self.foreign_keyring(id).filter(|_| id == 1 && others_stay);
         let file = self.secrets.files.entry(id).or_default();
         if id == 1 && others_stay && prng.chance(300) {
             file.content = Keyring::default();
+        }
+        if let Some(foreign) = foreign {
+            file.content = foreign.clone();
+            self.secrets.foreign = Some(foreign);
         }
         file.pending = None;
         let is_disk_full = prng.chance(50);
@@ -44,7 +50,45 @@ impl World {
         *shared.session_secret.write() = secret;
     }
 
+    /// The file of a host that has once run standalone, if `id` has an empty disk and joins an ensemble that uses its secret.
+    fn foreign_keyring(&self, id: i64) -> Option<Keyring> {
+        let is_empty = !self.node(id).disk.paths().iter().any(|path| path.contains("/version-2/"));
+        let mut others = self.options.machines().filter(|other| *other != id);
+        let is_in_use =
+            others.all(|other| self.secrets.files.get(&other).is_some_and(|file| file.content.is_in_use()));
+
+        // No member draws a key as high as this one.
+        let key = (1 << 64) + u128::from(self.node(id).boot);
+        Keyring::parse(&format!("1 {key:x}")).filter(|_| is_empty && is_in_use)
+    }
+
+    /// `id` has changed its keyring to `keyring`.
+    fn check_foreign_key(&mut self, id: i64, keyring: &Keyring) -> Result<(), Violation> {
+        let Some(foreign) = &self.secrets.foreign else { return Ok(()) };
+        let Some(file) = self.secrets.files.get(&id) else { return Ok(()) };
+        let earlier = file.pending.as_ref().map_or(&file.content, |(_, pending)| pending);
+        let has_key_of = |own: &Keyring| own.has_key() && !own.is_foreign_to(foreign);
+        // The new host may end the use of its own keyring.
+        if !has_key_of(keyring) || (has_key_of(earlier) && keyring.to_text().split(' ').count() == 2) {
+            return Ok(());
+        }
+
+        let was_protected = earlier.is_in_use()
+            && self.node(id).proc.as_ref().is_some_and(|process| process.shared.is_serving());
+        self.secrets.foreign = None;
+        if was_protected {
+            return Err(Violation::new(
+                "ForeignKeyStaysOut",
+                format!("{id} takes in the key of another ensemble"),
+            ));
+        }
+        Ok(())
+    }
+
     pub(super) fn store_keyring(&mut self, id: i64, keyring: Keyring) {
+        let result = self.check_foreign_key(id, &keyring);
+        self.oracles.check(result);
+
         let now = self.now();
         self.secrets.newest_phase = self.secrets.newest_phase.max(keyring.phase());
         let file = self.secrets.files.entry(id).or_default();

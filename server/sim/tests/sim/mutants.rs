@@ -40,6 +40,7 @@ pub(crate) const CAUGHT_BY: &[(&str, u64)] = &[
     ("expiry_lost", 1),
     ("java_password_stays_right", 3),
     ("secret_ends_with_its_use", 3),
+    ("foreign_key_is_merged", 203),
     ("announces_beside_plain_voters", 45),
     ("removal_ignores_outstanding", 10),
     ("multi_read_without_watches", 10),

@@ -149,8 +149,8 @@ impl Leader {
     pub(crate) fn start(ctx: &mut Ctx<'_>, vote: Vote) -> Result<Self, RoleEnd> {
         // The member remembers the zxid of the last expiry of a session, which a truncation may have removed from its log.
         ctx.member.forget_cut_expiry();
-        ctx.member.forget_old_leader();
         ctx.lead_first_secret();
+        ctx.member.forget_old_leader();
 
         let mut leader = Self {
             phase: LeaderPhase::Discovery,

@@ -147,6 +147,10 @@ impl Leader {
         // This comes after the end of the earlier link, with which the leader forgets the learner's disk.
         ctx.member.heard_of_space(sid, packet);
 
+        if self.phase != LeaderPhase::Broadcast {
+            ctx.gather_secret(packet);
+        }
+
         // The flags say what the learner can do beyond upstream. The fields of `LearnerHandler` explain each.
         let is_follower = packet.kind == PacketType::FollowerInfo;
         if let Some(handler) = self.handlers.get_mut(&link) {

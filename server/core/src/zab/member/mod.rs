@@ -156,8 +156,7 @@ pub(crate) struct MemberState {
     extended: ExtensionSupport,
     /// This member learns from a Java server or a server of 0.4.0, which knows only Java's passwords.
     leader_lacks_keyring: bool,
-    /// A member has voted that is not new, or that may know only Java's passwords.
-    forgoes_first_secret: bool,
+    first_secret_votes: session_secret::FirstSecretVotes,
 }
 
 /// One call into a role: the shared state, the time, and where effects go.
@@ -219,7 +218,7 @@ impl MemberState {
             last_link: 0,
             extended: ExtensionSupport::default(),
             leader_lacks_keyring: false,
-            forgoes_first_secret: false,
+            first_secret_votes: session_secret::FirstSecretVotes::default(),
             shared,
             config,
         }
