@@ -68,7 +68,12 @@ def test_a_new_child_does_not_hide_the_damage_of_its_parent(between_checks: Memb
         flip(member, struct.pack("<qq", stat.ctime, stat.mtime))
         zk.create_async(f"{PATH}/second")
         assert_ends(member, "metadata")
-    with client(member.start().address) as zk:
+
+    # The log has the digest of the damaged parent. A server without other voters cannot tell that only this digest is wrong.
+    member.launch()
+    wait_until(lambda: "takes no clients" in member.log_tail(), 30, "a doubt")
+    subprocess.run([server_binary(), "trust", "--config", member.config], check=True)
+    with client(member.wait_ready().address) as zk:
         assert zk.exists(PATH).ctime == stat.ctime
 
 

@@ -105,6 +105,42 @@ def test_three_wrong_members_wait_until_a_person_trusts_one(make_ensemble):
     assert "in no doubt" in subprocess.run(trust, capture_output=True, text=True).stderr
 
 
+def alone_with_a_wrong_log(tmp_path, is_voter):
+    lines = [f"server.1=127.0.0.1:{free_port()}:{free_port()}", "standaloneEnabled=false"] if is_voter else []
+    member = Member(tmp_path, OURS, 1, quorum_lines=lines).start()
+    with client(member.address) as zk:
+        for path, value in VALUES.items():
+            zk.create(path, value)
+    member.kill()
+    spoil(member, "/b")
+    return member
+
+
+@pytest.mark.parametrize("is_voter", (False, True), ids=("standalone", "only-voter"))
+def test_a_single_server_whose_digests_contradict_its_data_waits_for_trust(tmp_path, is_voter):
+    """Fault: it counted the mismatches, and served the wrong value."""
+    member = alone_with_a_wrong_log(tmp_path, is_voter).launch()
+    assert_none_serves([member])
+    assert member.stop() == 0
+    member.log.unlink()
+    assert_none_serves([member.launch()])
+    status = subprocess.run([servers.server_binary(), "status", member.config], capture_output=True, text=True)
+    assert f"`zk-server trust --config {member.config}`" in status.stderr and "`zk-server trust`" in member.log_tail()
+
+    subprocess.run([servers.server_binary(), "trust", "--config", member.config], check=True)
+    assert served(member) == VALUES | {"/b": b"VALUE-B"}
+    member.kill()
+    assert served(member.launch()) == VALUES | {"/b": b"VALUE-B"}
+    member.stop()
+
+
+def test_a_single_server_without_digests_compares_nothing(tmp_path):
+    member = alone_with_a_wrong_log(tmp_path, False)
+    member.write_config({"digest.enabled": "false"}, ())
+    assert served(member.launch()) == VALUES | {"/b": b"VALUE-B"}
+    member.stop()
+
+
 def test_an_ephemeral_node_without_a_session_is_deleted_at_each_member(make_ensemble):
     """Fault: it stayed for ever, so its application could not register again."""
     ensemble = make_ensemble([OURS] * 3)

@@ -49,6 +49,7 @@ impl Peer {
         self.end_role(parts, EndCause::Other, "a snapshot is restored");
         // The member forgets the transactions that it has in memory, and its history ends at `zxid`.
         self.member.journal.replace_history(zxid, &Default::default());
+        self.member.data_state.forget_tree();
         // The accepted epoch is written first: neither the log nor the current epoch may ever be ahead of it.
         let epochs =
             (self.member.epochs().accepted.max(zxid.epoch()), self.member.epochs().current.max(zxid.epoch()));

@@ -214,6 +214,9 @@ impl Peer {
             self.write_clean_marker(parts);
         } else if self.member.data_state.fence().is_some() {
             self.enter_fenced(parts);
+        } else if self.member.awaits_trust() {
+            // The member stays between two roles, and `trust` begins the next one.
+            self.role = RoleState::AwaitingDisk;
         } else if self.member.config.membership.is_none() {
             // The server was a member when a resync moved its files away, and must not serve an empty tree in their place.
             if self.member.resync.as_ref().is_some_and(Resync::lacks_data) {

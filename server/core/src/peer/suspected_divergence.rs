@@ -17,9 +17,16 @@ impl Peer {
     /// Members compare their trees when they synchronize, so a role that serves ends with the suspicion.
     pub(super) fn leave_if_suspect(&mut self, parts: &mut CtxParts<'_>) {
         let Some(reason) = self.member.data_state.suspected_divergence() else { return };
-        if self.serves() == Some(true) {
-            self.conclude(parts, Err(RoleEnd::of(EndCause::WrongData, reason.to_string())));
+        if self.serves() != Some(true) {
+            // A member that decides alone waits between two roles. This input may have been `trust`, or a request to stop.
+            return self.await_disk(parts);
         }
+
+        // No leader will send this member another tree. But if only its memory is wrong, its files have the right one.
+        if self.member.decides_alone() {
+            self.member.journal.mark_dirty();
+        }
+        self.conclude(parts, Err(RoleEnd::of(EndCause::WrongData, reason.to_string())));
     }
 
     /// Checks logs whose gaps were filled with transactions of another member. If they contradict their digests, that member may

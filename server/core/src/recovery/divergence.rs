@@ -24,6 +24,14 @@ impl SuspectedDivergence {
         | Self::Disputed(zxid)) = self;
         zxid
     }
+
+    /// The cause and the remedy, for a server that has no other voter to compare its tree with.
+    pub fn advice_when_alone(self) -> String {
+        format!(
+            "{self}, so some znodes may be wrong. Restore a backup. To serve the data as it is, run `zk-server trust` while \
+             this server runs"
+        )
+    }
 }
 
 impl fmt::Display for SuspectedDivergence {

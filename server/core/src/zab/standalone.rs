@@ -25,6 +25,10 @@ impl Standalone {
 
         // A commit needs the fsync (`durable`). New zxids follow all that was handed to the disk (`appended`).
         let last = ctx.member.journal.appended();
+        // The tree fits its files, or a person has accepted it. Only a later digest raises a suspicion.
+        let compared_at = ctx.member.compares_trees().then_some(last);
+        ctx.member.data_state.clear_suspicion(compared_at);
+
         let primary = Primary::new(ctx, last);
         ctx.lead_secret([]);
         let takes_clients = true;

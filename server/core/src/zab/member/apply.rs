@@ -178,8 +178,8 @@ impl Ctx<'_> {
             self.observe(Observation::DigestMismatch { zxid, expected, actual });
 
             // A member that suspects its tree stops serving until it has compared the tree with others. It
-            // does not for a zxid that an earlier comparison has covered, in a resync, which has its own
-            // comparison, or as the only voter.
+            // does not for a zxid that an earlier comparison has covered, or in a resync, which has its own
+            // comparison.
             let is_suspicious = self.member.suspects_mismatch_at(zxid);
             mutate!(mutant!("mismatch_only_counted") => is_suspicious = false);
             if is_suspicious {

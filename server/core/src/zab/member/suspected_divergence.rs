@@ -4,6 +4,7 @@
 //! fingerprint with which it was written, or if another member has another tree. `suspects_mismatch_at` and `examine_tree` have
 //! the exceptions. The member then serves no client and writes no snapshot, but still reports its tree to other members. The
 //! suspicion ends by a comparison with other members, or when the member gives that tree up; see `zab/learner/comparison.rs`.
+//! A member that is a quorum by itself needs no comparison to lead, so it waits for a person.
 
 use zk_jute::Zxid;
 use zk_jute::epochs::Fingerprint;
@@ -18,9 +19,19 @@ use crate::tree::{DataTree, DigestMismatch};
 use crate::watch::WatchManager;
 
 impl MemberState {
-    /// False with `digest.enabled=false`, and for a standalone server.
+    /// False with `digest.enabled=false`. A standalone server compares its tree only with its own files.
     pub(crate) const fn compares_trees(&self) -> bool {
-        self.config.rules.digest_enabled && self.config.membership.is_some()
+        self.config.rules.digest_enabled
+    }
+
+    /// True for a standalone server, and for a voter that needs no other one to lead.
+    pub(crate) fn decides_alone(&self) -> bool {
+        self.config.membership.is_none() || self.quorum.is_quorum([self.my_id()])
+    }
+
+    /// True if the own files contradict the tree, no comparison would stop it, and no person has accepted it yet.
+    pub(crate) fn awaits_trust(&self) -> bool {
+        self.data_state.contradicts_log() && !self.data_state.is_trusted() && self.decides_alone()
     }
 
     /// Returns a copy of the tree with the log up to `zxid` applied, or all of a log that ends earlier. Returns `None` if trees
@@ -82,14 +93,11 @@ impl MemberState {
         self.data_state.compared().and_then(|_| self.report_at(self.journal.applied()))
     }
 
-    /// True if a mismatch at `zxid` begins a suspicion. A resync has a comparison of its own, and a single voter has no
-    /// second tree to compare with. `compared()` is the zxid at which the member last compared its tree with others, which has
-    /// settled each mismatch up to there. It is `None` if the role compares no trees, and the member then only reports
-    /// a mismatch.
+    /// True if a mismatch at `zxid` begins a suspicion. A resync has a comparison of its own. `compared()` is the zxid at which the
+    /// member last compared its tree, which has settled each mismatch up to there. It is `None` if the role compares no trees, and
+    /// the member then only reports a mismatch.
     pub(super) fn suspects_mismatch_at(&self, zxid: Zxid) -> bool {
-        self.data_state.compared().is_some_and(|compared| compared < zxid)
-            && !self.is_proving_resync()
-            && !self.quorum.is_quorum([self.my_id()])
+        self.data_state.compared().is_some_and(|compared| compared < zxid) && !self.is_proving_resync()
     }
 
     /// True from the snapshot of a resync until the member has accepted that data, normally because a digest of the leader has
@@ -160,10 +168,14 @@ impl Ctx<'_> {
         self.member.shared.set_serving(false);
         self.forget_clients();
 
-        let text = format!(
-            "this member takes no clients until it has compared its data with others: {suspected_divergence}. Start all voters. If they \
-             cannot decide, run `zk-server trust` on the member with the right data"
-        );
+        let text = if self.member.decides_alone() {
+            format!("this server takes no clients: {}", suspected_divergence.advice_when_alone())
+        } else {
+            format!(
+                "this member takes no clients until it has compared its data with others: {suspected_divergence}. Start all voters. If \
+                 they cannot decide, run `zk-server trust` on the member with the right data"
+            )
+        };
         self.observe(Observation::LogLine(text.into()));
     }
 }
