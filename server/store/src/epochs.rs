@@ -3,8 +3,7 @@
 //! accepted >= current holds on disk across any crash (invariant 3): each file is replaced in one durable step, and the
 //! one that must stay ahead is written first.
 //!
-//! A recovery takes the higher accepted epoch of file and record, and the current epoch of the record. So the accepted
-//! epoch goes into its file first, and the current epoch into the record.
+//! A recovery takes both epochs from the hard state, so each goes there first, and then into its file.
 
 use std::path::Path;
 
@@ -37,8 +36,15 @@ impl<D: Disk> Store<D> {
             Ok(false) => self.write_epoch(CURRENT_EPOCH, self.epochs.current()),
             Err(error) => Err(error),
         };
-        let written = written.and_then(|()| self.write_epoch(ACCEPTED_EPOCH, epoch));
-        let written = written.and_then(|()| self.update_hard_state(|hard_state| hard_state.accepted = epoch));
+        self.fail_unless_full(written)?;
+
+        let written = self.update_hard_state(|hard_state| hard_state.accepted = epoch);
+        let mut written = written.and_then(|()| self.write_epoch(ACCEPTED_EPOCH, epoch));
+        if matches!(written, Err(StoreError::NoSpace { .. })) {
+            // As for the current epoch. The member has told no leader of this one.
+            let before = self.epochs.accepted();
+            written = self.update_hard_state(|hard_state| hard_state.accepted = before).and(written);
+        }
         self.fail_unless_full(written)?;
         self.epochs = next;
         Ok(())

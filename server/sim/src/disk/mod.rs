@@ -33,8 +33,6 @@ pub struct DiskDamage {
     pub looks_copied: bool,
     /// The member has not yet read the damaged disk with success, so its copy may be lost.
     pub is_open: bool,
-    /// A write of the accepted epoch has failed since the last load. Its file may be the only copy of an epoch that was never acknowledged.
-    pub has_lone_epoch: bool,
     /// A load has found the damage, so the member had to repair it.
     pub was_found: bool,
     /// The member has read the damaged disk with success.

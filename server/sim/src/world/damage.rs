@@ -31,6 +31,8 @@ enum Harm {
     Deletion,
     StaleCopy,
     ReadError,
+    /// A file with a number gets a much higher one.
+    AddedDigits,
 }
 
 const HARMS: [Harm; 6] =
@@ -263,9 +265,6 @@ impl World {
             _ => None,
         };
         let Some(path) = needed.or_else(|| self.damage_prng.pick(&files)).cloned() else { return };
-        if path == ACCEPTED_EPOCH && self.node(id).damage.has_lone_epoch {
-            return;
-        }
         let harm = self.draw_harm(id, &path);
         self.do_harm(id, &path, harm);
     }
@@ -276,7 +275,11 @@ impl World {
         let used = bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
         let at = self.damage_prng.below(used.max(1) as u64) as usize;
         let harm = *self.damage_prng.pick(&HARMS).unwrap_or(&Harm::Cut);
+        // A zeroed block would leave as little of an epoch file as a cut does.
+        let is_epoch_file = [ACCEPTED_EPOCH, CURRENT_EPOCH].contains(&path);
+        let harm = if is_epoch_file && harm == Harm::ZeroedBlock { Harm::AddedDigits } else { harm };
         match harm {
+            Harm::AddedDigits => bytes.extend(b"7654321"),
             Harm::FlippedBit => {
                 bytes.iter_mut().skip(at).take(1).for_each(|byte| *byte ^= 1 << self.damage_prng.below(8))
             }

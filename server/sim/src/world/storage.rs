@@ -124,11 +124,6 @@ impl World {
         if self.power_cut_if_dark(id) {
             return;
         }
-        match (op, &result) {
-            (PersistOp::WriteAcceptedEpoch(_), Err(_)) => self.node_mut(id).damage.has_lone_epoch = true,
-            (PersistOp::Load { .. }, Ok(_)) => self.node_mut(id).damage.has_lone_epoch = false,
-            _ => {}
-        }
         if let Ok(done) = &result {
             self.account(id, op, done);
         }

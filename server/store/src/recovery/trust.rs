@@ -11,6 +11,7 @@ use zk_jute::txn::TxnDigest;
 use zk_jute::{Epoch, Zxid};
 
 use super::earlier_digest::earlier_digest;
+use super::epochs::promised_epoch;
 use crate::disk::{Disk, DiskFile};
 use crate::error::{REPLACE, StoreError};
 use crate::files;
@@ -20,7 +21,6 @@ use crate::log_repair::damaged::DamagedLogs;
 use crate::names::{
     ACCEPTED_EPOCH, CLEAN, COMMITTED, CURRENT_EPOCH, INSTALLING, KEPT, LOGS_ELSEWHERE, RESYNC,
 };
-use crate::record::epoch_file::EpochFile;
 use crate::record::hard_state::HardState;
 use crate::snapshot::reader::{NullSink, load_within};
 use crate::store::Store;
@@ -106,11 +106,8 @@ impl<D: Disk> Store<D> {
         // The current epoch goes back: with the one that it had, the member would outrank a voter that has more. The accepted
         // epoch is a promise to a leader, so it becomes the highest of which any trace is left.
         let current = last.epoch();
-        let accepted = evidence
-            .epoch_files
-            .iter()
-            .map(EpochFile::or_zero)
-            .fold(old_state.accepted.max(logged.epoch()), Ord::max);
+        let recorded = self.record.hard_state().map(|hard_state| hard_state.accepted);
+        let accepted = promised_epoch(recorded, &evidence.epoch_files).max(logged.epoch());
         // This marker file names the directory that had the logs, which the person has given up.
         self.remove_markers(&[LOGS_ELSEWHERE])?;
         // The consent precedes the hard state. After a crash in between, the member must not vote as if it had lost nothing.

@@ -23,8 +23,8 @@
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
+use zk_jute::Zxid;
 use zk_jute::damage::LogPosition;
-use zk_jute::{Epoch, Zxid};
 
 use super::manifest::RetainedManifest;
 use super::relocate;
@@ -39,6 +39,7 @@ use crate::names::{
 use crate::record::epoch_file::{EpochFile, read_epoch};
 use crate::record::hard_state::{HardState, HardStateStage};
 use crate::record::hard_state_files;
+use crate::recovery::epochs::promised_epoch;
 use crate::store::Store;
 use crate::utc::utc;
 
@@ -330,18 +331,16 @@ impl<D: Disk> Store<D> {
         let evidence = self.read_evidence_in(&old);
         let is_exact = evidence.is_ok_and(|evidence| evidence.may_require_hard_state(Zxid(resync.last)));
 
-        let current = match &old_state {
-            Some(old_state) => old_state.current,
-            None => self.epoch_or_zero(&old, CURRENT_EPOCH),
-        };
+        let epoch_files = [ACCEPTED_EPOCH, CURRENT_EPOCH]
+            .map(|name| read_epoch(&self.disk, old.in_snap_dir(name)).unwrap_or(EpochFile::Missing));
+        let [_, current_file] = &epoch_files;
+        let current = old_state.as_ref().map_or(current_file.or_zero(), |old_state| old_state.current);
         let logs = files::list_logs(&self.disk, &old).unwrap_or_default();
         let snapshots = files::list_snapshots(&self.disk, &old).unwrap_or_default();
         let in_names =
             logs.iter().chain(&snapshots).map(|named| named.zxid.epoch()).max().unwrap_or_default();
-        let mut accepted = self.epoch_or_zero(&old, ACCEPTED_EPOCH).max(current).max(in_names);
-        if let Some(old_state) = &old_state {
-            accepted = accepted.max(old_state.accepted);
-        }
+        let recorded = old_state.as_ref().map(|old_state| old_state.accepted);
+        let accepted = promised_epoch(recorded, &epoch_files).max(in_names);
 
         for dir in self.layout.data_dirs() {
             self.disk.create_dir_all(&dir).map_err(StoreError::io(&dir, "create"))?;
@@ -363,13 +362,6 @@ impl<D: Disk> Store<D> {
             })?;
         }
         Ok(())
-    }
-
-    fn epoch_or_zero(&self, layout: &Layout, name: &str) -> Epoch {
-        match read_epoch(&self.disk, layout.snap_dir.join(name)) {
-            Ok(EpochFile::Holds(epoch)) => epoch,
-            _ => Epoch::ZERO,
-        }
     }
 }
 

@@ -9,6 +9,7 @@ mod disk;
 mod disk_suite;
 mod durable_directories;
 mod earlier_digest;
+mod epoch_files;
 mod golden;
 mod hard_state;
 mod initialize;

@@ -96,6 +96,7 @@ use zk_jute::damage::{LastAcked, LogPosition, UnverifiedHistory};
 use zk_jute::{Epoch, Zxid};
 use zk_mutants::mutate;
 
+use super::epochs::promised_epoch;
 use crate::mutants;
 use crate::record::epoch_file::EpochFile;
 use crate::record::hard_state::{HardState, HardStateStage};
@@ -288,14 +289,13 @@ impl DirectoryEvidence {
             return None;
         }
 
-        // A power cut can come between `acceptedEpoch` and the hard state. What the member has logged after a TRUNC, in the
-        // epoch that the hard state names, must not look like truncated transactions beside the later epoch.
-        if accepted_in_file > hard_state.accepted && last > hard_state.durable {
+        // What the member has logged after a TRUNC, in the epoch that the hard state names, must not look like truncated
+        // transactions beside a later epoch from the file.
+        let promised = promised_epoch(Some(hard_state.accepted), &self.epoch_files);
+        if promised > hard_state.accepted && last > hard_state.durable {
             hard_state.cut = hard_state.has_dropped(last);
         }
-
-        // An accepted epoch that is too high only costs an election.
-        hard_state.accepted = hard_state.accepted.max(accepted_in_file);
+        hard_state.accepted = promised;
 
         // A current epoch that is too high wins elections, so it needs proof: a log with a transaction of an epoch has the
         // history of that epoch's leader.
