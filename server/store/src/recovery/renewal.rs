@@ -36,9 +36,10 @@ impl<D: Disk> Store<D> {
 
         // What the member has recorded about its history does not hold for files that may be of another one.
         // With `forceSync=no` there never is a valid hard state, so its absence means nothing.
-        // A copy has brought its own records. It also stays one across restarts, when the stage is all that is left of the verdict.
-        let is_doubted =
-            unverified.is_some() && !record.as_ref().is_some_and(|found| describes_files(found, last));
+        let is_doubted = unverified.is_some_and(|unverified| {
+            let is_described = record.as_ref().is_some_and(|found| describes_files(found, unverified, last));
+            evidence.is_replaced || !is_described
+        });
         let may_be_another_history = is_doubted || (record.is_none() && self.cfg.force_sync);
         if may_be_another_history {
             self.remove_markers(&[LINEAGE])?;
@@ -134,11 +135,21 @@ impl<D: Disk> Store<D> {
 }
 
 /// Returns true if nothing speaks against the records beside `found`, although the history, which ends at `last`, is unverified.
-fn describes_files(found: &LatestHardState, last: Zxid) -> bool {
+fn describes_files(found: &LatestHardState, unverified: UnverifiedHistory, last: Zxid) -> bool {
     let hard_state = &found.hard_state;
+    if hard_state.diverged || hard_state.has_dropped(last) {
+        return false;
+    }
+
+    // Only a copy of the hard state is at fault. The log may lack its last second, but it is that of the recorded history.
+    if !unverified.is_restored {
+        return true;
+    }
+
+    // A copy has brought its own records. It also stays one across restarts, when the stage is all that is left of the verdict.
     let is_whole =
         hard_state.durable == last && matches!(hard_state.stage, HardStateStage::Unverified { .. });
-    (found.is_copied || is_whole) && !hard_state.diverged && !hard_state.has_dropped(last)
+    found.is_copied || is_whole
 }
 
 /// Translates the verdict for the election. `lacks_history`: the directory is empty, and may not count as an empty history.

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use crate::common::*;
 use zk_jute::damage::{HistoryState, UnverifiedHistory};
+use zk_jute::epochs::Lineage;
 use zk_jute::{Epoch, Zxid};
 use zk_store::mem_disk::Survival;
 use zk_store::{Disk, DiskFile, FileDisk, MemDisk, Repair, Store, StoreConfig, sync_hard_state};
@@ -455,5 +456,28 @@ fn a_copy_stays_one_after_a_restart_also_without_fsyncs() {
             recovered_with(&disk, cfg.clone()).0.record_copy(is_copy).expect("a mark");
             assert_eq!(recovered_with(&disk, cfg.clone()).1.is_copy, is_copy, "forceSync {force_sync}");
         }
+    }
+}
+
+/// Fault: the member could not show that the leader had its writes, so it kept a copy of its files, which raises an alert.
+#[test]
+fn a_member_that_loses_only_the_first_copy_keeps_its_lineage() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let cfg = StoreConfig { prealloc_bytes: 256, asks_voters: true, ..StoreConfig::new(dir.path()) };
+    let lineage = Lineage { has_other_voters: true, ..Lineage::default() };
+
+    let mut store = Store::open(FileDisk, cfg.clone());
+    store.recover(TreeSnapshot::default).expect("a new directory");
+    store.write_snapshot(&tree_snapshot("own", Zxid::ZERO), Zxid::ZERO).expect("snapshot");
+    store.write_accepted_epoch(Epoch::new(1)).expect("accept");
+    store.record_lineage(&lineage);
+    store.append(zxid(1, 1), &txn("own", zxid(1, 1)).bytes).and_then(|()| store.sync()).expect("log");
+    drop(store);
+    fs::write(dir.path().join("version-2/promises"), "damaged").expect("write");
+
+    for _ in 0..2 {
+        let found = Store::open(FileDisk, cfg.clone()).recover(TreeSnapshot::default).expect("usable");
+        let unverified = UnverifiedHistory { is_restored: false, at_most: None };
+        assert_eq!((found.history, &found.lineage), (HistoryState::Unverified(unverified), &lineage));
     }
 }
