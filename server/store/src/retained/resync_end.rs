@@ -96,18 +96,27 @@ impl<D: Disk> Store<D> {
         let mut logs = files::list_logs(&self.disk, old).ok()?;
         logs.sort_by_key(|log| log.zxid);
 
-        let mut logged = EpochTable::default();
-        for (at, log) in logs.iter().enumerate() {
-            // A log in the middle of an epoch tells nothing new, and a member without purges may have gigabytes of them.
-            let is_continued = logs.get(at + 1).is_some_and(|next| next.zxid.epoch() == log.zxid.epoch());
-            if is_continued && log.zxid.counter() != 1 {
+        // A log in the middle of an epoch tells nothing new, and a member without purges may have gigabytes of them. But a crash
+        // can leave the last log without a record, and the one before it has the end of the epoch then.
+        let mut telling = Vec::new();
+        let mut ended_epoch = None;
+        for log in logs.iter().rev() {
+            if ended_epoch == Some(log.zxid.epoch()) && log.zxid.counter() != 1 {
                 continue;
             }
 
-            // Damage ends this walk, and the second one reads behind it.
-            let _ = dump_log(&self.disk, &log.path, &mut |_, txn| logged.note(txn.zxid(), txn.header.time));
             let (mut reader, _) = LogReader::open_damaged(&self.disk, &log.path, self.cfg.max_record).ok()?;
-            let last_intact = HistoryPoint { zxid: reader.last_intact().ok()?, began_ms: None };
+            let last_intact = reader.last_intact().ok()?;
+            if last_intact != Zxid::ZERO {
+                ended_epoch = Some(log.zxid.epoch());
+            }
+            telling.push((log, HistoryPoint { zxid: last_intact, began_ms: None }));
+        }
+
+        let mut logged = EpochTable::default();
+        for (log, last_intact) in telling.into_iter().rev() {
+            // Damage ends this walk, while `last_intact` is from behind it.
+            let _ = dump_log(&self.disk, &log.path, &mut |_, txn| logged.note(txn.zxid(), txn.header.time));
             logged = logged.rows().iter().copied().chain([last_intact]).collect();
         }
 

@@ -1,6 +1,7 @@
 //! Quarantined data: complete, with its epochs kept, and across a power cut after every disk operation.
 
 use crate::common::*;
+use zk_jute::epochs::HistoryPoint;
 use zk_jute::{Epoch, Zxid};
 use zk_store::mem_disk::Survival;
 use zk_store::{
@@ -199,4 +200,19 @@ fn check_after(disk: &MemDisk, split: bool, done: bool, context: &str) {
         (_, false) => assert_eq!(found.last_logged, zxid(5, 7), "{context}: the leader's"),
         (None, true) => panic!("{context}: the mark is gone and so is the data"),
     }
+}
+
+/// Fault: the empty log hid the one before it, so the writes that the leader lacked raised no alert.
+#[test]
+fn an_empty_last_log_does_not_hide_what_a_leader_lacks() {
+    let disk = two_logs();
+    let (mut store, _) = recovered(&disk);
+    write(&disk, "log.100000007", &read(&disk, "log.100000004")[..16]);
+    store.begin_resync(TIME, "", None).expect("a marker");
+    let (mut store, _) = recovered(&disk);
+
+    let point = |zxid| HistoryPoint { zxid, began_ms: Some(1) };
+    let leaders = [zxid(1, 4), zxid(2, 1)].map(point).into_iter().collect();
+    let kept = store.review_quarantine(&leaders, point(zxid(2, 1))).expect("no fault");
+    assert_eq!(kept.len(), 1);
 }
