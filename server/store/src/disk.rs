@@ -10,7 +10,7 @@
 //! `tests/store/disk_suite.rs` checks that an implementation behaves as described here.
 
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 /// A directory tree that survives the process.
 ///
@@ -60,17 +60,6 @@ pub trait Disk: Clone {
     /// Whether `dir` is a symbolic link or a mount point. Such a directory must keep its name: a rename would fail, or a new
     /// directory of that name would be on another disk.
     fn is_anchored(&self, _dir: &Path) -> bool {
-        false
-    }
-
-    /// Whether each of `files` was written after `marker`, and `marker` is not part of the same copy. False if the disk
-    /// does not know when files were written.
-    fn replaced_since(&self, _marker: &Path, _files: &[PathBuf]) -> bool {
-        false
-    }
-
-    /// Whether `file` was not created before `marker` was written. False if the disk does not know when files were created.
-    fn created_since(&self, _marker: &Path, _file: &Path) -> bool {
         false
     }
 

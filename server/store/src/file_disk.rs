@@ -6,7 +6,7 @@
 use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::os::unix::fs::{FileExt, MetadataExt};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use rustix::fs::{Access, FallocateFlags};
@@ -15,8 +15,6 @@ use rustix::io::Errno;
 use crate::disk::{Disk, DiskFile, DiskUsage};
 use crate::permissions;
 
-/// A file that is less than this younger than its directory may have been copied together with it.
-const ONE_COPY: Duration = Duration::from_secs(1);
 /// A change that follows a marker within this time belongs to the same preparation of a member.
 const ONE_PREPARATION: Duration = Duration::from_secs(60);
 
@@ -84,23 +82,6 @@ impl Disk for FileDisk {
         let crosses_mounts = rustix::fs::rename(dir.join("."), dir.join("../.")) == Err(Errno::XDEV);
         let device = |path: &Path| fs::metadata(path).map(|found| found.dev()).ok();
         crosses_mounts || device(dir) != device(&dir.join(".."))
-    }
-
-    fn replaced_since(&self, marker: &Path, files: &[PathBuf]) -> bool {
-        // `tar` and `cp -p` restore the modification time, but not the time of creation. `chown` changes neither.
-        let written = |path: &Path| {
-            fs::metadata(path).ok().and_then(|file| file.created().ok().max(file.modified().ok()))
-        };
-        let Some(marker_time) = written(marker) else { return false };
-        let directory = marker.parent().and_then(|dir| fs::metadata(dir).ok()?.created().ok());
-        let older = |made| marker_time.duration_since(made).is_ok_and(|age| age >= ONE_COPY);
-        directory.is_some_and(older) && files.iter().all(|file| written(file) > Some(marker_time))
-    }
-
-    fn created_since(&self, marker: &Path, file: &Path) -> bool {
-        let marker_time = fs::metadata(marker).and_then(|marker| marker.modified());
-        let created = fs::metadata(file).and_then(|file| file.created());
-        matches!((marker_time, created), (Ok(marker_time), Ok(created)) if created >= marker_time)
     }
 
     fn changed_since(&self, marker: &Path, dir: &Path) -> bool {

@@ -205,6 +205,7 @@ impl<D: Disk> Store<D> {
         files::sync_dir(&self.disk, &self.layout.snap_dir)?;
 
         // Step 6.
+        self.record_identities(None)?;
         files::remove_durably(&self.disk, &self.layout.in_snap_dir(INSTALLING))?;
         // Best effort: the next installation overwrites it.
         let _ = self.disk.remove(&self.layout.in_snap_dir(STAGED_LINEAGE));
@@ -311,7 +312,7 @@ impl<D: Disk> Store<D> {
 
     fn publish_ready(&mut self, snapshot: &PendingSnapshot) -> Result<(), StoreError> {
         self.sync_lineage()?;
-        self.record.outdate_snapshot(&self.disk, &self.layout, (&snapshot.tmp, snapshot.zxid))?;
+        self.record_identities(Some((&snapshot.tmp, snapshot.zxid)))?;
         let path = self.layout.periodic_snapshot(snapshot.zxid, snapshot.compression);
         files::rename(&self.disk, &snapshot.tmp, &path)?;
         files::sync_dir(&self.disk, &self.layout.snap_dir)?;

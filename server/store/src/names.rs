@@ -30,6 +30,8 @@ pub(crate) const LOGS_HERE: &str = "logs-here";
 pub(crate) const HARD_STATE: &str = "promises";
 /// Its second copy, beside the snapshots.
 pub(crate) const HARD_STATE_COPY: &str = "promises-copy";
+/// The identities of the snapshots and logs; see [`crate::record::identities`].
+pub(crate) const IDENTITIES: &str = "identities";
 /// The table of epochs, the match zxids and the fingerprints of snapshots; see [`crate::record::lineage`].
 pub(crate) const LINEAGE: &str = "lineage";
 /// The `lineage` of a snapshot that is being installed.

@@ -47,10 +47,8 @@ def two_days(tmp_path):
     create(member, "/day1")
     member.stop()
     shutil.copytree(member.data / "version-2", tmp_path / "backup")
-    time.sleep(1)  # a directory that is as young as its marker counts as a copy
     create(member.start(), "/day2")
     member.stop()
-    time.sleep(0.05)  # the times of files advance in steps
     yield member, list((tmp_path / "backup").glob("*.*"))
     member.kill()
 
@@ -73,9 +71,7 @@ def test_a_copy_of_a_running_server_that_is_restored_in_place_serves_after_trust
     shutil.copytree(folder, backup)
     create(member, "/day2")
     shutil.copy(folder / "promises", backup)
-    time.sleep(1)  # a directory that is as young as its marker counts as a copy
     member.stop()
-    time.sleep(0.05)  # the times of files advance in steps
     for file in [*folder.glob("log.*"), *folder.glob("snapshot.*")]:
         file.unlink()
     for file in sorted(backup.iterdir()):

@@ -175,7 +175,7 @@ impl Change {
         let times = match self {
             Self::RollBack => *saved,
             Self::RestoreByMove => Times::default(),
-            _ => Times { born: overwritten.unwrap_or(new).born, ..new },
+            _ => overwritten.unwrap_or(new),
         };
         disk.set_times(path, times);
     }

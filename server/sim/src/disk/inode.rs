@@ -26,11 +26,10 @@ pub enum Tear {
     Sectors(usize),
 }
 
-/// When a file was created and last written, in operations of its disk.
+/// When a file was created, in operations of its disk. That is its identity.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Times {
     pub born: u64,
-    pub written: u64,
 }
 
 /// The contents of one file.
@@ -46,7 +45,7 @@ pub(super) struct Inode {
 
 impl Inode {
     pub(super) fn born_at(born: u64) -> Self {
-        Self { times: Times { born, written: born }, ..Self::default() }
+        Self { times: Times { born }, ..Self::default() }
     }
 
     pub(super) fn cached(&self) -> &[u8] {

@@ -8,7 +8,7 @@ mod model;
 
 use std::collections::BTreeMap;
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use zk_store::disk::{Disk, DiskFile, DiskUsage};
@@ -245,17 +245,6 @@ impl Disk for SimDisk {
     fn identity(&self, path: &Path) -> Option<i64> {
         let born = self.times(&text(path))?.born;
         Some(self.model().copies << 32 | born.cast_signed())
-    }
-
-    fn replaced_since(&self, marker: &Path, files: &[PathBuf]) -> bool {
-        let written = |path: &Path| self.times(&text(path)).map(|times| times.written);
-        written(marker).is_some() && files.iter().all(|file| written(file) > written(marker))
-    }
-
-    fn created_since(&self, marker: &Path, file: &Path) -> bool {
-        self.times(&text(marker))
-            .zip(self.times(&text(file)))
-            .is_some_and(|(marker, file)| file.born > marker.written)
     }
 
     fn usage(&self, _dir: &Path) -> io::Result<DiskUsage> {

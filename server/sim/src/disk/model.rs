@@ -166,7 +166,6 @@ impl Model {
         if writes_nothing_anew() && file.reads_as(at, bytes) {
             return Ok(());
         }
-        file.times.written = self.operations;
         let growth = file.growth(at, bytes.len());
         if growth <= headroom {
             file.write(at, bytes);

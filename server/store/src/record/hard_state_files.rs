@@ -43,7 +43,6 @@ pub(crate) fn paths(layout: &Layout) -> [PathBuf; 2] {
 #[derive(Clone, Debug)]
 pub(crate) struct LatestHardState {
     pub(crate) hard_state: HardState,
-    pub(crate) path: PathBuf,
     /// It is the first copy, which follows each fsync of the log.
     pub(crate) is_first: bool,
     /// Its file has another identity than the recorded one, so a tool has copied it here. Also set if the first copy is behind the
@@ -81,7 +80,7 @@ fn is_from_before_a_wipe(first: &HardState, second: &HardState) -> bool {
 fn find_copy<D: Disk>(disk: &D, path: &Path, is_first: bool) -> Option<LatestHardState> {
     let (hard_state, written_to) = read_copy(disk, path)?;
     let is_copied = disk.identity(path).is_some_and(|identity| identity != written_to);
-    Some(LatestHardState { hard_state, path: path.to_owned(), is_first, is_copied, lost: None })
+    Some(LatestHardState { hard_state, is_first, is_copied, lost: None })
 }
 
 /// The first copy from before `dataLogDir` was set. Users move only the `log.*` files, as they do for a Java server.
@@ -108,7 +107,6 @@ pub(crate) fn read<D: Disk>(disk: &D, layout: &Layout) -> Option<LatestHardState
         // A power cut can tear the first copy and the head of the second together.
         return Some(LatestHardState {
             hard_state: read_mirror(disk, &second_path)?,
-            path: second_path,
             is_first: false,
             is_copied: false,
             lost: Some(first_path),
@@ -261,21 +259,6 @@ impl<D: Disk> HardStateWriter<D> {
         };
         file.write_at(0, &hard_state.encode(*identity))
             .map_err(|error| StoreError::io(&layout.log_dir.join(HARD_STATE), "write")(error))
-    }
-
-    /// Call it before the snapshot in `file` gets its name. A start takes the files for a copy if all snapshots were created after
-    /// the hard state was written, and yet are before its commit. A member whose tree lags behind its log writes such snapshots.
-    pub(crate) fn outdate_snapshot(
-        &mut self,
-        disk: &D,
-        layout: &Layout,
-        (file, zxid): (&Path, Zxid),
-    ) -> Result<(), StoreError> {
-        let is_before_commit = self.hard_state.as_ref().is_some_and(|hard_state| zxid < hard_state.committed);
-        if is_before_commit && disk.created_since(&layout.log_dir.join(HARD_STATE), file) {
-            self.write_first_copy(layout)?;
-        }
-        Ok(())
     }
 
     pub(crate) fn learn_committed(&mut self, zxid: Zxid) {

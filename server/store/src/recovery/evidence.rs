@@ -1,8 +1,6 @@
 //! Collects the [`DirectoryEvidence`] of a directory, and turns the verdict of [`judge`] into an acceptance or a refusal. After a
 //! refusal, it finds out what the damaged member may have acknowledged. Nothing here writes.
 
-use std::path::Path;
-
 use zk_jute::Zxid;
 use zk_jute::damage::{Damage, LastAcked, UnverifiedHistory};
 use zk_mutants::mutate;
@@ -16,7 +14,6 @@ use crate::disk::Disk;
 use crate::error::StoreError;
 use crate::files::{self, MarkerContent};
 use crate::log::chain::WalkResult;
-use crate::log::dump::{LogFileEnd, dump_log};
 use crate::log::reader::LogReader;
 use crate::log_repair::damaged::DamagedLogs;
 use crate::mutants;
@@ -24,7 +21,7 @@ use crate::names::{ACCEPTED_EPOCH, CLEAN, CURRENT_EPOCH, LINEAGE, Layout, RESYNC
 use crate::record::epoch_file::{EpochFile, read_epoch};
 use crate::record::hard_state::HardStateStage;
 use crate::record::hard_state_files::{self, LatestHardState};
-use crate::snapshot::reader::{NullSink, load_snapshot};
+use crate::record::identities::{self, Replacement};
 use crate::store::Store;
 
 /// Why a start may use a directory.
@@ -47,8 +44,8 @@ impl<D: Disk> Store<D> {
     pub(crate) fn read_evidence_in(&self, layout: &Layout) -> Result<DirectoryEvidence, StoreError> {
         let disk = &self.disk;
         let logs = files::list_logs(disk, layout)?;
-        let clean_path = layout.in_snap_dir(CLEAN);
-        let clean_marker = files::read_marker(disk, clean_path.clone());
+        let clean_marker = files::read_marker(disk, layout.in_snap_dir(CLEAN));
+        let replacement = identities::replacement(disk, layout)?;
         let epoch_files = [ACCEPTED_EPOCH, CURRENT_EPOCH].map(|name| {
             read_epoch(disk, layout.in_snap_dir(name))
                 .unwrap_or_else(|error| EpochFile::Unreadable(error.to_string()))
@@ -61,7 +58,7 @@ impl<D: Disk> Store<D> {
             is_same_boot: false,
             has_resync: files::exists(disk, &layout.data_root.join(RESYNC))?,
             has_voters: self.cfg.asks_voters,
-            is_replaced: false,
+            is_replaced: replacement.is_some_and(|replacement| replacement != Replacement::WithRecords),
             has_old_logs: false,
         };
 
@@ -73,8 +70,6 @@ impl<D: Disk> Store<D> {
             if was_deleted || (files::exists(disk, &first)? && files::exists(disk, &second)?) {
                 evidence.record = RecordedState::Unreadable;
             }
-            // Without a hard state, `clean` is the file whose time the snapshots and logs are compared with.
-            evidence.is_replaced = self.is_replaced_since(layout, &clean_path)?;
             return Ok(evidence);
         };
 
@@ -88,46 +83,19 @@ impl<D: Disk> Store<D> {
         // Without a reboot since the hard state was written, no power cut can have taken writes from the page cache.
         evidence.is_same_boot = disk.boot() == Some(found.hard_state.boot);
 
-        // The time of a copied hard state says nothing about the other files.
-        evidence.is_replaced = !found.is_copied && self.is_replaced_since(layout, &found.path)?;
-        // A copied hard state usually shows by being in a new file. But `cp *` overwrites the existing file. It copies the
-        // snapshots afterwards, so they are all newer. A running member can write snapshots after the last hard state that a
-        // power cut has left. Of those, only the one that was under way can have a state before that hard state's commit.
-        let snapshots = files::list_snapshots(disk, layout)?;
-        let has_stopped = found.hard_state.stage == HardStateStage::Stopped;
-        let older = snapshots.iter().filter(|named| has_stopped || named.zxid < found.hard_state.committed);
-        let may_have_one_under_way = !has_stopped && !evidence.is_same_boot && snapshots.len() > 1;
-        let is_overwritten = !evidence.is_replaced
-            && older.count() > usize::from(may_have_one_under_way)
-            && snapshots.iter().all(|named| disk.created_since(&found.path, &named.path));
-        found.is_copied |= is_overwritten;
+        // A copied hard state has come with the other files, so their new identities do not explain a contradiction with it.
+        evidence.is_replaced &= !found.is_copied;
+        // Such a hard state usually shows by being in a new file. But `cp *` overwrites the existing file with an earlier content.
+        found.is_copied |= match replacement {
+            Some(Replacement::WithRecords) => true,
+            // A member that has stopped changes its hard state only after its next start, which renews the list.
+            Some(Replacement::PerhapsWithRecords) => found.hard_state.stage != HardStateStage::Stopped,
+            Some(Replacement::WithoutRecords) | None => false,
+        };
 
         evidence.has_old_logs = log_volume::is_from_before_a_reset(disk, layout, &found.hard_state);
         evidence.record = RecordedState::Found(found);
         Ok(evidence)
-    }
-
-    /// Returns true if all snapshots and logs seem to have been restored after the file `marker` was written.
-    fn is_replaced_since(&self, layout: &Layout, marker: &Path) -> Result<bool, StoreError> {
-        let disk = &self.disk;
-        let snapshots = files::list_snapshots(disk, layout)?;
-        let logs = files::list_logs(disk, layout)?;
-        let paths: Vec<_> = snapshots.iter().chain(&logs).map(|named| named.path.clone()).collect();
-        if snapshots.is_empty() || !disk.replaced_since(marker, &paths) {
-            return Ok(false);
-        }
-
-        // A program that truncates all files gives them new times too. But it creates no file, and it leaves damage. So a restore
-        // needs files that are all newly created, or all intact.
-        if paths.iter().all(|path| disk.created_since(marker, path)) {
-            return Ok(true);
-        }
-        if !snapshots.iter().all(|snapshot| load_snapshot(disk, &snapshot.path, &mut NullSink).is_ok()) {
-            return Ok(false);
-        }
-        Ok(logs
-            .iter()
-            .all(|log| matches!(dump_log(disk, &log.path, &mut |_, _| {}), Ok(LogFileEnd::Clean { .. }))))
     }
 
     /// Refuses the history that was `walked` after the snapshot `from`, unless a start may use it.

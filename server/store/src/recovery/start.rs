@@ -237,6 +237,8 @@ impl<D: Disk> Store<D> {
             None => self.renew_hard_state(&accepted, &history.walked, resync.as_ref(), &mut repairs)?,
         };
         self.repair_epochs(accepted.epochs, &mut repairs)?;
+        // The hard state has the verdict now, so the signs of a restore may go.
+        self.record_identities(None)?;
 
         // A consent was for the files as the person saw them, and not for a copy or for later damage.
         let consent = self.read_consent((self.epochs.current(), last_logged))?;

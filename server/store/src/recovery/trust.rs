@@ -110,6 +110,8 @@ impl<D: Disk> Store<D> {
         let accepted = promised_epoch(recorded, &evidence.epoch_files).max(logged.epoch());
         // This marker file names the directory that had the logs, which the person has given up.
         self.remove_markers(&[LOGS_ELSEWHERE])?;
+        // The person has chosen these files, so they no longer count as replaced.
+        self.record_identities(None)?;
         // The consent precedes the hard state. After a crash in between, the member must not vote as if it had lost nothing.
         if self.cfg.asks_voters {
             self.write_consent(Consent::Trust, (current, last))?;

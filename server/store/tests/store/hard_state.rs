@@ -181,8 +181,6 @@ fn history_during_a_resync(files_of_other_server: &[(&str, &str)]) -> HistorySta
     let mut store = Store::open(FileDisk, cfg.clone());
     store.recover(TreeSnapshot::default).expect("a new directory");
     store.write_snapshot(&tree_snapshot("own", Zxid::ZERO), Zxid::ZERO).expect("snapshot");
-    // File times are coarse, and a hard state that is not newer than the snapshot counts as copied.
-    sleep(Duration::from_millis(50));
     store
         .write_accepted_epoch(Epoch::new(1))
         .and_then(|()| store.write_current_epoch(Epoch::new(1)))
@@ -331,12 +329,10 @@ fn a_restore_may_bring_a_cut_end_back() {
     }
     let files = ["snapshot.0", "log.100000001"].map(|name| dir.path().join("version-2").join(name));
     let backup = files.each_ref().map(|path| fs::read(path).expect("read"));
-    // A record that is as new as its directory counts as a part of a copy.
-    sleep(Duration::from_millis(1_100));
     store.truncate(zxid(1, 1)).and_then(|()| store.write_current_epoch(Epoch::new(2))).expect("cut");
     sleep(Duration::from_millis(50));
     for (path, bytes) in files.iter().zip(backup) {
-        fs::write(path, bytes).expect("restore");
+        fs::remove_file(path).and_then(|()| fs::write(path, bytes)).expect("restore");
     }
     assert_eq!(open().1, zxid(1, 2));
 }

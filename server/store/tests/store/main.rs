@@ -12,6 +12,7 @@ mod earlier_digest;
 mod epoch_files;
 mod golden;
 mod hard_state;
+mod identities;
 mod initialize;
 mod keep;
 mod log_repair;

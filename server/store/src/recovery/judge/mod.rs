@@ -32,7 +32,8 @@
 //!   stored the position that the member has acknowledged.
 //! - An orderly stop writes its last zxid into the marker file `clean`. `forceSync=no` leaves only that, and
 //!   so does stored data from before the hard state.
-//! - *Signs of a restore* suggest that a person has put older files here on purpose: file times, a
+//! - *Signs of a restore* suggest that a person has put older files here on purpose: snapshots and logs with other
+//!   [identities](crate::record::identities) than the member knew, a
 //!   `clean` that is ahead of the hard state, or a *copied* hard state (`is_copied`). The hard state records the identity of its
 //!   own file, such as the inode, and a copy usually shows by having another one. The signs are guesses, so **they never make the
 //!   verdict "intact"**. They only turn "damaged" or "intact" into "unverified", which gives up nothing.
@@ -127,7 +128,7 @@ pub(crate) struct DirectoryEvidence {
     pub(crate) has_resync: bool,
     /// There are other voters to poll. See [`crate::StoreConfig::asks_voters`].
     pub(crate) has_voters: bool,
-    /// A sign of a restore: all snapshots and logs are newer than the hard state, or without one, than `clean`.
+    /// A sign of a restore: other files have taken the place of all snapshots and logs, and the member's records have stayed.
     pub(crate) is_replaced: bool,
     /// See [`super::log_volume::is_from_before_a_reset`].
     pub(crate) has_old_logs: bool,
@@ -344,7 +345,7 @@ impl DirectoryEvidence {
         must_ask.then_some(Finding { fault: DataFault::Copied, is_restored: true, at_most: None })
     }
 
-    /// Cases 13 to 16. Only file times are a sign of a restore here, because each other sign is read from the hard state.
+    /// Cases 13 to 16. Only replaced files are a sign of a restore here, because each other sign is read from the hard state.
     fn check_without_hard_state(&self, last: Zxid) -> Option<Finding> {
         if let Some(fault) = self.ends_before_clean_stop(last) {
             return Some(Finding { fault, is_restored: self.is_replaced, at_most: None });
@@ -437,7 +438,7 @@ impl DirectoryEvidence {
         // If `clean` is ahead of the hard state, a restore has brought an older hard state, together with the other files.
         let is_replaced = self.is_replaced || self.clean > Some(hard_state.durable);
 
-        // Only other files can give another tree. Files that end where the diverged ones did count as those files, whatever their times say.
+        // Only other files can give another tree. Files that end where the diverged ones did count as those files, whatever their identities say.
         if fault == DataFault::Diverged {
             return is_replaced && last != hard_state.durable;
         }

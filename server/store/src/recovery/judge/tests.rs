@@ -30,13 +30,7 @@ fn all_evidence() -> impl Iterator<Item = DirectoryEvidence> {
             ..HardState::default()
         };
         let lost = (!is_first).then(PathBuf::new);
-        let record = RecordedState::Found(LatestHardState {
-            hard_state,
-            path: PathBuf::new(),
-            is_first,
-            is_copied,
-            lost,
-        });
+        let record = RecordedState::Found(LatestHardState { hard_state, is_first, is_copied, lost });
         DirectoryEvidence {
             record,
             epoch_files,
@@ -77,8 +71,7 @@ fn a_guess_never_decides_whether_a_history_is_intact() {
 fn a_later_accepted_epoch_does_not_turn_new_transactions_into_truncated_ones() {
     let hard_state =
         HardState { accepted: EPOCH, current: EPOCH, durable: EARLIER, cut: true, ..HardState::default() };
-    let found =
-        LatestHardState { hard_state, path: PathBuf::new(), is_first: true, is_copied: false, lost: None };
+    let found = LatestHardState { hard_state, is_first: true, is_copied: false, lost: None };
     let evidence = DirectoryEvidence {
         record: RecordedState::Found(found),
         epoch_files: [EpochFile::Holds(Epoch::new(2)), EpochFile::Holds(EPOCH)],
