@@ -330,6 +330,13 @@ needs() {
   for name in "${@:2}"; do [[ -n ${!name} ]] || fail "$1 needs $name"; done
 }
 
+# True unless a variable sets standaloneEnabled=false. Of several, the one that is written last counts.
+may_run_standalone() {
+  local word value=${ZOO_CFG_standaloneEnabled:-${settings[standaloneEnabled]}}
+  for word in $ZOO_CFG_EXTRA; do [[ $word != standaloneEnabled=* ]] || value=${word#*=}; done
+  [[ ${value,,} != false ]]
+}
+
 bitnami_members() {
   local entry id=0 entries
   read -rd '' -a entries <<<"${ZOO_SERVERS//[;,]/ }" || true
@@ -338,8 +345,8 @@ bitnami_members() {
     [[ $entry =~ ^($MEMBER)(::([0-9]+))?$ ]] || fail "ZOO_SERVERS: entry $id is neither HOST:PORT:PORT[:observer][::ID] nor server.ID=HOST:PORT:PORT"
     local key=server.${BASH_REMATCH[4]:-$id} address=${BASH_REMATCH[1]}
     [[ -z ${settings[$key]} ]] || fail "ZOO_SERVERS has two entries for $key"
-    # As in Bitnami's image, a single member runs standalone.
-    [[ -z ${entries[1]} ]] || follow ZOO_SERVERS "$key" "$address;${settings[clientPort]}"
+    # As in Bitnami's image, a single member runs standalone. If it must not, it needs its line.
+    if [[ -n ${entries[1]} ]] || ! may_run_standalone; then follow ZOO_SERVERS "$key" "$address;${settings[clientPort]}"; fi
   done
 }
 

@@ -209,6 +209,22 @@ def test_existing_data_is_found_whatever_the_variables(engine, tmp_path):
             kill(one)
 
 
+@pytest.mark.parametrize(
+    ("variables", "mode"),
+    [
+        ({}, "standalone"),
+        ({"ZOO_STANDALONE_ENABLED": "false"}, "leader"),
+        ({"ZOO_CFG_standaloneEnabled": "false"}, "leader"),
+        ({"ZOO_CFG_EXTRA": "standaloneEnabled=false"}, "leader"),
+    ],
+)
+def test_a_single_entry_in_bitnamis_form_is_the_only_voter_if_standalone_is_off(engine, variables, mode):
+    """Fault: the entry was left out, so an ensemble could not shrink to one member."""
+    one = Container(engine, ZOO_SERVER_ID="1", ZOO_SERVERS=f"{MEMBERS[0]}::1", **variables)
+    assert f"Mode: {mode}" in one.until("zkServer.sh status")
+    kill(one)
+
+
 def test_data_that_would_be_left_out_stops_the_start(engine, tmp_path):
     data, log, config = tmp_path / "volume/data", tmp_path / "log", tmp_path / "zoo.cfg"
     write_data(engine, data, log)
