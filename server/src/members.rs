@@ -39,6 +39,16 @@ pub struct Members {
     announced: Mutex<Option<Bytes>>,
     /// The other end of each open connection between election ports.
     election_ips: Mutex<BTreeMap<ServerId, IpAddr>>,
+    election_errors: Mutex<BTreeMap<ServerId, ElectionErrors>>,
+}
+
+/// Why no votes come from another member. Each of the two dials the other, and either side can fail.
+#[derive(Debug, Default)]
+struct ElectionErrors {
+    /// That of the last dial, if it has failed.
+    dial: Option<String>,
+    /// Why this member has last refused the other one.
+    refusal: Option<String>,
 }
 
 impl Members {
@@ -71,6 +81,7 @@ impl Members {
             secure_client,
             announced,
             election_ips,
+            election_errors: Mutex::default(),
         }
     }
 
@@ -153,6 +164,46 @@ impl Members {
         let mut election_ips = self.election_ips.lock();
         election_ips.remove(&id);
         election_ips.extend(address.map(|address| (id, address)));
+    }
+
+    /// Records how a dial of the election port of `id` has ended.
+    pub(crate) fn record_dial(&self, id: ServerId, error: Option<String>) {
+        self.change_election_errors(id, |errors| errors.dial = error);
+    }
+
+    /// Records that this member has refused a connection that named `id` as its sender.
+    pub(crate) fn record_refusal(&self, id: ServerId, error: String) {
+        self.change_election_errors(id, |errors| errors.refusal = Some(error));
+    }
+
+    /// Call it when a vote of `id` has arrived.
+    pub(crate) fn forget_election_errors(&self, id: ServerId) {
+        self.election_errors.lock().remove(&id);
+    }
+
+    /// A caller can name any id, so only members get an entry.
+    fn change_election_errors(&self, id: ServerId, change: impl FnOnce(&mut ElectionErrors)) {
+        if self.line(id).is_some() {
+            change(self.election_errors.lock().entry(id).or_default());
+        }
+    }
+
+    /// A sentence with the election address of `id`, and with the last errors of the connections to and from it.
+    pub(crate) fn describe_contact(&self, id: ServerId) -> Option<String> {
+        let addresses: Vec<String> = self.line(id)?.election.iter().map(ToString::to_string).collect();
+        let addresses = addresses.join("|");
+        let mut text = format!("Server {id} is at {addresses}");
+
+        let all_errors = self.election_errors.lock();
+        let Some(ElectionErrors { dial, refusal }) = all_errors.get(&id) else { return Some(text) };
+        if let Some(error) = dial {
+            let error = error.strip_prefix(&format!("{addresses}: ")).unwrap_or(error);
+            text = format!("{text}, and the last connection to it has failed: {error}");
+        }
+        if let Some(error) = refusal {
+            text = format!("{text}. This member has refused its last connection: {error}");
+        }
+        Some(text)
     }
 
     /// Keeps the configuration that came with a notification.

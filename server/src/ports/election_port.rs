@@ -227,6 +227,7 @@ impl ElectionPort {
             });
             let handshake_error = if is_handshake { failure.as_deref() } else { None };
             port.record.dial_ended(to.0, handshake_error);
+            port.members.record_dial(to, failure.clone());
 
             let is_logged_already = {
                 let mut state = peer.state.lock();
@@ -293,6 +294,7 @@ impl ElectionPort {
 
         let (login, hosts) = (self.transport.login.as_ref(), || self.members.hosts());
         if let Err(error) = sasl::authenticate_peer(login, &mut stream, &mut received, hosts).await {
+            self.members.record_refusal(message.sid, error.to_string());
             return refused("election port", from, &error);
         }
 
@@ -376,6 +378,7 @@ impl ElectionPort {
         let timed_out = ended.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::TimedOut);
         match (ended, remote) {
             (Err(error), Ok(remote)) if error.kind() == io::ErrorKind::PermissionDenied => {
+                self.members.record_refusal(sid, error.to_string());
                 refused("election port", remote, &error);
             }
             (Err(error), _) => debug!(peer = sid.0, %error, "election port: connection ended"),
@@ -413,6 +416,7 @@ impl ElectionPort {
                 match Notification::decode(body) {
                     Ok(notification) => {
                         self.members.ensemble_ids().check_vote(notification.config.as_deref())?;
+                        self.members.forget_election_errors(sid);
                         self.members.record_announced(sid, notification.config.clone());
                         self.driver.input(Input::Vote { from: sid, notification });
                     }

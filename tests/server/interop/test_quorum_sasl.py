@@ -1,5 +1,7 @@
 """Members of both implementations that prove to each other who they are, with DIGEST-MD5 or with Kerberos."""
 
+import subprocess
+
 import pytest
 from zkharness import servers
 from zkharness.clients import assert_equal_trees, client
@@ -42,6 +44,26 @@ def take_part_only_with(ensemble, right, wrong, refusal):
     right(ensemble[3])
     ensemble[3].start()
     assert_equal_trees(ensemble.members)
+
+
+@pytest.mark.skipif(OURS == JAVA, reason="the Java server does not wait for the third member")
+def test_a_member_that_waits_names_the_address_and_the_last_error_of_the_silent_one(make_ensemble):
+    """Fault: its status only said to start a server, which was running."""
+    ensemble = make_ensemble([OURS] * 3)
+    for member, password in zip(ensemble.members, ("secret", "secret", "wrong"), strict=True):
+        set_up(member, f'{PASSWORD} user_zoo="secret"', f'{PASSWORD} username="zoo" password="{password}"')
+        member.config.write_text(member.config.read_text() + "".join(f"{key}={value}\n" for key, value in REQUIRED.items()) + "fips-mode=false\n")
+
+    def wait_for_status(cause):
+        command = [servers.server_binary(), "status", ensemble[1].config]
+        text = f"Server 3 is at 127.0.0.1:{ensemble.election_ports[3]}{cause}"
+        wait_until(lambda: text in subprocess.run(command, capture_output=True, text=True).stderr, 30, text, pause_s=0.2)
+
+    ensemble[1].launch()
+    ensemble[2].launch()
+    wait_for_status(", and the last connection to it has failed: Connection refused")
+    ensemble[3].launch()
+    wait_for_status(". This member has refused its last connection: SASL authentication failed")
 
 
 def test_only_members_that_know_the_password_take_part(make_ensemble):

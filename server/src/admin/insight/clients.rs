@@ -27,6 +27,14 @@ const WINDOW_MAX: Duration = Duration::from_secs(20);
 
 /// See [`PublicState::obstacle`].
 fn obstacle(admin: &Admin, peer_status: &PeerStatus) -> Option<String> {
+    // The core knows only who is silent. That member may run, and be kept out by a firewall or a wrong password.
+    let silent: BTreeSet<_> = peer_status.awaited_members.iter().chain(&peer_status.absent_voters).collect();
+    let contacts = silent.into_iter().filter_map(|id| admin.members.describe_contact(*id));
+    Some(contacts.fold(cause(admin, peer_status)?, |text, contact| format!("{text}. {contact}")))
+}
+
+/// Why the member does not serve, if it has more to say than that it lacks a quorum.
+fn cause(admin: &Admin, peer_status: &PeerStatus) -> Option<String> {
     Some(match (peer_status, admin.record.synchronization()) {
         (PeerStatus { serving: true, .. }, _) => return None,
         (PeerStatus { draining: true, .. }, _) => "is stopping".to_owned(),
