@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use std::fmt::{self, Write as _};
 
 use subtle::ConstantTimeEq as _;
-use zk_jute::{SessionId, session_password};
+use zk_jute::{ServerId, SessionId, session_password};
 
 use super::passwords::{SessionPasswords, keyed_password};
 use crate::mutants::{mutant, mutate};
@@ -234,6 +234,15 @@ pub enum PasswordVerdict {
     /// Another member may know that it is right. So the client gets no session, and does not hear that it has expired.
     Unproven,
     Wrong,
+}
+
+/// What the votes of other servers say about a secret that is in use from the start.
+#[derive(Debug, Default)]
+pub(crate) struct FirstSecretVotes {
+    /// The members that have asked for it since this one last began a role.
+    pub agreed: BTreeSet<ServerId>,
+    /// A server has voted that has a key, or that may know only Java's passwords.
+    pub has_objection: bool,
 }
 
 /// What one member has of the generated secret. With the default, it acts as a server that has no such secret.

@@ -8,6 +8,9 @@ use crate::disk::Disk;
 use crate::error::StoreError;
 use crate::files;
 
+/// Each election adds one to the epoch, and a server that accepts one enters it unless that election fails.
+const FAILED_ELECTIONS_MAX: u32 = 100;
+
 /// What an epoch file holds.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum EpochFile {
@@ -53,4 +56,18 @@ pub(crate) fn describe(file: &EpochFile) -> String {
         EpochFile::Holds(epoch) => format!("the file holds {epoch}"),
         EpochFile::Unreadable(content) => format!("{content:?} is not an epoch"),
     }
+}
+
+/// Returns the highest epoch that the member may have promised to a leader. `recorded` is the accepted epoch of its hard state.
+///
+/// The file `acceptedEpoch` has no checksum, and this server never lets it get ahead of the hard state. Only a Java server does,
+/// which has used the directory since. So the file counts only as far as such a server can have got beyond the last epoch of which
+/// there is another trace. A higher number is damage. It would move the ensemble to that epoch, or keep the member out.
+pub(crate) fn promised_epoch(recorded: Option<Epoch>, epoch_files: &[EpochFile; 2]) -> Epoch {
+    let [accepted_in_file, current_in_file] = epoch_files.each_ref().map(EpochFile::or_zero);
+    let Some(recorded) = recorded else { return accepted_in_file.max(current_in_file) };
+
+    let reachable = recorded.max(current_in_file).get().saturating_add(FAILED_ELECTIONS_MAX);
+    let is_damaged = accepted_in_file.get() > reachable;
+    if is_damaged { recorded } else { recorded.max(accepted_in_file) }
 }

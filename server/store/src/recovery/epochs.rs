@@ -30,9 +30,6 @@ use crate::repair::Repair;
 use crate::state::Epochs;
 use crate::store::Store;
 
-/// Each election adds one to the epoch, and a server that accepts one enters it unless that election fails.
-const FAILED_ELECTIONS_MAX: u32 = 100;
-
 /// Values to go on with, and the files to write for them, in this order.
 #[derive(PartialEq, Eq, Debug)]
 pub(crate) struct DerivedEpochs {
@@ -117,20 +114,6 @@ impl<D: Disk> Store<D> {
         }
         Ok(())
     }
-}
-
-/// Returns the highest epoch that the member may have promised to a leader. `recorded` is the accepted epoch of its hard state.
-///
-/// The file `acceptedEpoch` has no checksum, and this server never lets it get ahead of the hard state. Only a Java server does,
-/// which has used the directory since. So the file counts only as far as such a server can have got beyond the last epoch of which
-/// there is another trace. A higher number is damage. It would move the ensemble to that epoch, or keep the member out.
-pub(crate) fn promised_epoch(recorded: Option<Epoch>, epoch_files: &[EpochFile; 2]) -> Epoch {
-    let [accepted_in_file, current_in_file] = epoch_files.each_ref().map(EpochFile::or_zero);
-    let Some(recorded) = recorded else { return accepted_in_file.max(current_in_file) };
-
-    let reachable = recorded.max(current_in_file).get().saturating_add(FAILED_ELECTIONS_MAX);
-    let is_damaged = accepted_in_file.get() > reachable;
-    if is_damaged { recorded } else { recorded.max(accepted_in_file) }
 }
 
 /// Takes the epochs from the hard state. Returns `None` for a member that has not written an epoch yet, such as a new or a

@@ -11,7 +11,6 @@ use zk_jute::txn::TxnDigest;
 use zk_jute::{Epoch, Zxid};
 
 use super::earlier_digest::earlier_digest;
-use super::epochs::promised_epoch;
 use crate::disk::{Disk, DiskFile};
 use crate::error::{REPLACE, StoreError};
 use crate::files;
@@ -21,6 +20,7 @@ use crate::log_repair::damaged::DamagedLogs;
 use crate::names::{
     ACCEPTED_EPOCH, CLEAN, COMMITTED, CURRENT_EPOCH, INSTALLING, KEPT, LOGS_ELSEWHERE, RESYNC,
 };
+use crate::record::epoch_file::promised_epoch;
 use crate::record::hard_state::HardState;
 use crate::snapshot::reader::{NullSink, load_within};
 use crate::store::Store;

@@ -36,10 +36,9 @@ use crate::log::padding;
 use crate::names::{
     self, ACCEPTED_EPOCH, CURRENT_EPOCH, FENCED, KEPT, Layout, MOVING, MY_ID, QUARANTINE, RESYNC,
 };
-use crate::record::epoch_file::{EpochFile, read_epoch};
+use crate::record::epoch_file::{EpochFile, promised_epoch, read_epoch};
 use crate::record::hard_state::{HardState, HardStateStage};
 use crate::record::hard_state_files;
-use crate::recovery::epochs::promised_epoch;
 use crate::store::Store;
 use crate::utc::utc;
 

@@ -50,6 +50,7 @@ use crate::mutants::{mutant, mutate};
 use crate::recovery::data_state::{DataState, VotingRule};
 use crate::recovery::resync::Resync;
 use crate::session::LocalSessions;
+use crate::session::secret::FirstSecretVotes;
 use crate::shared::Extensions;
 use crate::time::{AwakeClock, Instant, Now};
 use crate::tree::{DataTree, first_of_chunk};
@@ -156,7 +157,7 @@ pub(crate) struct MemberState {
     extended: ExtensionSupport,
     /// This member learns from a Java server or a server of 0.4.0, which knows only Java's passwords.
     leader_lacks_keyring: bool,
-    first_secret_votes: session_secret::FirstSecretVotes,
+    first_secret_votes: FirstSecretVotes,
 }
 
 /// One call into a role: the shared state, the time, and where effects go.
@@ -218,7 +219,7 @@ impl MemberState {
             last_link: 0,
             extended: ExtensionSupport::default(),
             leader_lacks_keyring: false,
-            first_secret_votes: session_secret::FirstSecretVotes::default(),
+            first_secret_votes: FirstSecretVotes::default(),
             shared,
             config,
         }

@@ -27,15 +27,6 @@ use crate::mutants::{mutant, mutate};
 use crate::session::secret::{Keyring, SessionTag};
 use crate::zab::additions::{KEYRING_OF_NEWCOMER, LEADERS_KEYRING, SecretReport};
 
-/// What the votes of other servers say about a secret that is in use from the start.
-#[derive(Debug, Default)]
-pub(super) struct FirstSecretVotes {
-    /// The members that have asked for it since this one last began a role.
-    agreed: BTreeSet<ServerId>,
-    /// A server has voted that has a key, or that may know only Java's passwords.
-    has_objection: bool,
-}
-
 impl MemberState {
     /// Completes LEADERINFO or a PING for a learner that has sent `report`.
     pub(crate) fn telling_secret(&self, packet: QuorumPacket, report: Option<&SecretReport>) -> QuorumPacket {

@@ -97,9 +97,8 @@ use zk_jute::damage::{LastAcked, LogPosition, UnverifiedHistory};
 use zk_jute::{Epoch, Zxid};
 use zk_mutants::mutate;
 
-use super::epochs::promised_epoch;
 use crate::mutants;
-use crate::record::epoch_file::EpochFile;
+use crate::record::epoch_file::{EpochFile, promised_epoch};
 use crate::record::hard_state::{HardState, HardStateStage};
 use crate::record::hard_state_files::LatestHardState;
 
