@@ -2,7 +2,7 @@
 //!
 //! A seed decides everything ([`options`]); [`run::run`] plays it and reports the first property that did not hold ([`oracle`]);
 //! [`scenario`] plays scripts that are written by hand. Within a run nothing reads a clock, opens a file
-//! or starts a thread; [`sweep`] plays many runs side by side.
+//! or starts a thread; [`sweep`] plays many runs side by side. [`search`] plays all short stories of an administrator.
 //!
 //! The front pages of [`zk_core`] and [`zk_store`] list the words that the comments use.
 
@@ -22,6 +22,7 @@ pub mod outage;
 pub mod prng;
 pub mod run;
 pub mod scenario;
+pub mod search;
 mod secrets;
 pub mod storage;
 pub mod sweep;

@@ -4,10 +4,11 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result, anyhow, bail};
 use clap::{Parser, Subcommand};
 use zk_sim::run::{Report, quiet_panics};
 use zk_sim::scenario::{Scenario, difference};
+use zk_sim::search::{Limits, Stories};
 use zk_sim::sweep::{Sweep, play_seed};
 
 #[global_allocator]
@@ -78,6 +79,28 @@ enum Command {
         #[arg(long)]
         mutant: Option<String>,
     },
+    /// Plays all short stories of an administrator, and prints each that fails.
+    Search {
+        /// An ordinary step adds 1 to the depth, and a new directory or list of members 2 or more.
+        #[arg(long, default_value_t = 3)]
+        depth: usize,
+        /// The time for each start at most.
+        #[arg(long, default_value_t = 600)]
+        seconds: u64,
+        /// The states with which stories begin; all by default.
+        #[arg(long)]
+        start: Vec<String>,
+        #[arg(long)]
+        threads: Option<usize>,
+        #[arg(long)]
+        mutant: Option<String>,
+    },
+    /// Plays one story, as the search prints it, and prints its trace.
+    Story {
+        story: String,
+        #[arg(long)]
+        mutant: Option<String>,
+    },
     /// Plays the seed of a trace again and checks that every step is the same.
     Replay { file: PathBuf },
     /// Plays a scenario file and prints its transcript; fails if a step or an oracle does, or if the transcript differs.
@@ -134,6 +157,20 @@ fn main() -> Result<()> {
                 ..all
             })
         }
+        Command::Search { depth, seconds, start, threads, mutant } => {
+            let threads = threads.unwrap_or(Sweep::of(0).threads);
+            search(
+                &start,
+                Limits { depth, time: Duration::from_secs(seconds), threads, mutant: mutant.as_deref() },
+            )
+        }
+        Command::Story { story, mutant } => {
+            let stories = Stories::default();
+            activate(mutant.as_deref())?;
+            let (result, trace) = stories.play(&story);
+            println!("{}", trace.join("\n"));
+            result.map_err(|violation| anyhow!("{violation}"))
+        }
         Command::Replay { file } => replay(&file),
         Command::Scenario { file, update, mutant } => {
             activate(mutant.as_deref())?;
@@ -177,6 +214,24 @@ fn sweep(sweep: &Sweep) -> Result<()> {
     write_trace(&path, &play_seed(first.seed, true), mutant)?;
     println!("trace: {}", path.display());
     bail!("failing seeds: {:?}", found.failed.iter().map(|report| report.seed).collect::<Vec<_>>())
+}
+
+fn search(wanted: &[String], limits: Limits<'_>) -> Result<()> {
+    let stories = Stories::default();
+    activate(limits.mutant)?;
+    let starts: Vec<&str> = if wanted.is_empty() {
+        stories.start_names().collect()
+    } else {
+        wanted.iter().map(String::as_str).collect()
+    };
+
+    let mut failures = 0;
+    for start in starts {
+        let searched = stories.search(start, limits).map_err(|violation| anyhow!("{violation}"))?;
+        println!("{searched} from {start}");
+        failures += searched.counterexamples.len();
+    }
+    if failures > 0 { bail!("{failures} stories failed: `zk-sim story` plays one again") } else { Ok(()) }
 }
 
 fn replay(file: &Path) -> Result<()> {

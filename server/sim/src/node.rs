@@ -63,12 +63,22 @@ pub struct Proc {
     pub callers: BTreeMap<i64, u64>,
 }
 
+/// What a person has written into the `zoo.cfg` of one machine.
+#[derive(Clone, Debug)]
+pub struct WrittenSettings {
+    /// `None` for a standalone server.
+    pub members: Option<Membership>,
+    pub ensemble_id: &'static str,
+}
+
 /// One member.
 pub struct Node {
     pub id: i64,
     pub disk: SimDisk,
     pub clock: NodeClock,
     pub proc: Option<Proc>,
+    /// Takes the place of the members that [`Options`] give all machines.
+    pub written: Option<WrittenSettings>,
     /// Which start of the process this is; numbers never repeat.
     pub boot: u64,
     /// The start whose address DNS gives while its answers are old.
@@ -105,6 +115,7 @@ impl Node {
             disk,
             clock,
             proc: None,
+            written: None,
             boot: 0,
             cached_boot: 0,
             paused_until: None,
@@ -213,10 +224,16 @@ pub fn configurations(options: &Options, id: i64, disk: &SimDisk) -> Configurati
 }
 
 /// The settings of one member.
-pub fn peer_config(options: &Options, id: i64, boot: u64, disk: &SimDisk) -> PeerConfig {
+pub fn peer_config(options: &Options, node: &Node) -> PeerConfig {
+    let Node { id, boot, .. } = *node;
+    let membership = match &node.written {
+        Some(written) => written.members.clone().map(Configurations::only),
+        None => (!options.standalone).then(|| configurations(options, id, &node.disk)),
+    };
+
     PeerConfig {
         my_id: ServerId(id),
-        membership: (!options.standalone).then(|| configurations(options, id, disk)),
+        membership,
         tick_ms: options.tick_ms,
         init_limit: options.init_limit,
         sync_limit: options.sync_limit,

@@ -75,7 +75,7 @@ pub fn quiet_panics() {
     }));
 }
 
-fn panic_text(payload: &(dyn std::any::Any + Send)) -> String {
+pub(crate) fn panic_text(payload: &(dyn std::any::Any + Send)) -> String {
     let text = payload.downcast_ref::<String>().cloned();
     let text = text.or_else(|| payload.downcast_ref::<&str>().map(|text| (*text).to_owned()));
     let place = PANIC_PLACE.with(|slot| slot.borrow().clone());

@@ -14,12 +14,12 @@ use zk_core::admin_actions::AdminAction;
 use zk_core::effect::HaltReason;
 use zk_core::input::Input;
 use zk_core::peer_status::PeerStatus;
-use zk_executor::Host;
 use zk_jute::request::Request;
 
 use self::files::{Backup, Change};
 use self::guarantees::{Outcome, Timeline};
 use self::plan::{Intent, Plan, Stop};
+pub(crate) use self::unobservable::UnobservableFault;
 use crate::client::Link;
 use crate::clock::{MS, Nanos};
 use crate::disk::{Planned, Tear};
@@ -29,7 +29,7 @@ use crate::oracle::Violation;
 use crate::prng::Prng;
 use crate::run::{Report, run_with};
 use crate::scenario::sessions::create;
-use crate::storage::{INITIALIZE, Storage, store_config};
+use crate::storage::{INITIALIZE, store_config};
 use crate::world::{World, reconfig};
 
 type Step<T = ()> = Result<T, Violation>;
@@ -455,16 +455,7 @@ impl Admin<'_> {
             }
             return;
         }
-        let mut storage = Storage::open(&self.world.node(id).disk, &self.world.options);
-        let loaded = storage.recover(None, false);
-        let now_ms = self.world.node(id).clock.at(self.world.now()).wall_ms;
-        let answer = match names_trust {
-            true => {
-                zk_executor::trust_stopped(&mut storage.store, loaded, now_ms).expect("no fault is planned")
-            }
-            false => Err(text.to_owned()),
-        };
-        drop(storage);
+        let answer = if names_trust { self.world.trust_stopped(id) } else { Err(text.to_owned()) };
         if answer.is_err_and(|text| text.contains("move version-2 away")) {
             self.change(id, Change::Empty, &Backup::default());
         }

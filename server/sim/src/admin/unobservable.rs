@@ -5,7 +5,7 @@ use super::files::Change;
 use super::plan::{Plan, Stop};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum UnobservableFault {
+pub(crate) enum UnobservableFault {
     /// A volume goes back below the file system, as from a volume snapshot, or the member's own backup is copied over its files.
     /// Each file keeps its identity, so the member is exactly as it once was. Only a running voter that remembers its later writes can tell.
     VolumeGoesBack,
@@ -24,10 +24,9 @@ pub(super) enum UnobservableFault {
     /// accepts are not those of its ensemble.
     #[expect(dead_code, reason = "the list is complete, although no plan has this fault")]
     DiskAndListAreLost,
-    /// A person gives up writes twice, on members that have nothing in common. No member knows of both decisions, so only the
-    /// clock orders them, in the steps of [`zk_jute::epochs::skip_epochs`].
-    #[expect(dead_code, reason = "the list is complete, although no plan has this fault")]
-    UnrelatedDecisions,
+    /// A person lets some members go on without the others. Those others are still a quorum of their own list, and start while they
+    /// can reach no member that knows of the decision. For them, that is an ordinary start with a voter down.
+    QuorumMissedDecision,
 }
 
 impl UnobservableFault {

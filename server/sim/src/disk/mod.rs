@@ -82,6 +82,14 @@ impl SimDisk {
         Self(Arc::new(Mutex::new(self.model().durable_copy())))
     }
 
+    /// An independent disk with the same files, which keep their identities: a clone below the file system.
+    #[must_use]
+    pub fn duplicate(&self) -> Self {
+        let mut model = self.model().clone();
+        model.write_back();
+        Self(Arc::new(Mutex::new(model)))
+    }
+
     /// Durable contents of one file, `None` if its name is not durable.
     pub fn durable_bytes(&self, path: &str) -> Option<Vec<u8>> {
         self.model().durable_bytes(path).map(<[u8]>::to_vec)

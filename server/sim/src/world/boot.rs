@@ -4,12 +4,15 @@ use std::sync::Arc;
 
 use zk_core::effect::HaltReason;
 use zk_core::{Peer, Shared};
+use zk_executor::Host as _;
+use zk_jute::damage::TrustedHistory;
 
 use super::World;
 use crate::clock::{MS, Nanos};
 use crate::disk::Tear;
 use crate::event::Event;
 use crate::node::{Proc, peer_config};
+use crate::options::Options;
 use crate::oracle::{Process, Violation};
 use crate::storage::Storage;
 
@@ -30,7 +33,7 @@ impl World {
     /// If it runs.
     pub fn boot(&mut self, id: i64) {
         let now = self.event_queue.now();
-        let options = self.options.clone();
+        let options = self.options_of(id);
         let node = self.node_mut(id);
         assert!(node.proc.is_none(), "{id} runs already");
         node.boot += 1;
@@ -42,18 +45,28 @@ impl World {
         self.load_secret(id, &shared);
         let node = self.node_mut(id);
         let mut effects = Vec::new();
-        let peer = Peer::new(
-            peer_config(&options, id, node.boot, &node.disk),
-            Arc::clone(&shared),
-            node.clock.at(now),
-            &mut effects,
-        );
+        let peer =
+            Peer::new(peer_config(&options, node), Arc::clone(&shared), node.clock.at(now), &mut effects);
         node.proc = Some(Proc::new(peer, shared, storage, &options));
         self.counters.boots += 1;
         self.finds_its_fence(id);
         self.net.reconnect_votes(now, id);
         self.carry_out(id, effects);
         self.settle(id);
+    }
+
+    fn options_of(&self, id: i64) -> Options {
+        let written = self.node(id).written.as_ref();
+        let standalone = written.map_or(self.options.standalone, |written| written.members.is_none());
+        Options { standalone, ..self.options.clone() }
+    }
+
+    /// Runs `zk-server trust` on the files of a stopped member.
+    pub(crate) fn trust_stopped(&self, id: i64) -> Result<TrustedHistory, String> {
+        let mut storage = Storage::open(&self.node(id).disk, &self.options_of(id));
+        let loaded = storage.recover(None, false);
+        let now_ms = self.node(id).clock.at(self.now()).wall_ms;
+        zk_executor::trust_stopped(&mut storage.store, loaded, now_ms).expect("no fault is planned")
     }
 
     pub(super) fn boot_if_wanted(&mut self, id: i64) {
