@@ -57,7 +57,7 @@ impl Members {
         let members = Self {
             initial_line: config.own_line.clone(),
             home: config.home.clone(),
-            given_ids: config.ensemble_ids.clone(),
+            given_ids: config.peer.ensemble_ids.clone(),
             client: Mutex::new(config.client.address.clone()),
             secure_client: Mutex::new(config.protection.secure_client_port.clone()),
             ..Self::bare(config.my_id)

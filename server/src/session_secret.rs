@@ -119,7 +119,7 @@ fn store_all(data_dir: &Path, keyrings: &Receiver<Keyring>, shared: &Shared) {
         }
         if before.is_in_use() && !is_in_use {
             warn!(
-                "the generated secret is no longer in use: a Java server or a server of 0.4.0 takes part, a member has \
+                "the generated secret is no longer in use: a Java server takes part, a member has \
                  autoSessionSecret=false or a sessionSecretFile, or a member has brought the secret of another ensemble"
             );
         }

@@ -106,6 +106,10 @@ pub enum ActionResult {
     Fenced,
     Unfenced,
     Trusted,
+    /// The member goes on without other members, and gives these writes up.
+    WentOn {
+        gives_up: &'static str,
+    },
     /// The member goes on with the intact part of its files.
     TrustedFiles(TrustedHistory),
     Initialized,
@@ -172,6 +176,8 @@ pub enum Marker {
     Confirmed(Epoch),
     /// The member sets this one itself, and does not rely on it.
     Lineage(Arc<Lineage>),
+    /// The same with an fsync, because the name or the voters of the history have changed.
+    DurableLineage(Arc<Lineage>),
     /// The member sets this one itself: no voter has its history, so it takes its damaged files back from the quarantine for
     /// a log repair.
     TakeBack,

@@ -50,6 +50,7 @@
 //!   capacity in memory (`zab/memory.rs`) or on disk ([`space::DiskHeadroom`]).
 //! - A tentative tree (`TreePlace` in `zab/member/load_state.rs`) has transactions that are not known to be
 //!   committed.
+//! - A branch ([`zk_jute::history::Branch`]) is a part of the name of a history. Members with different histories are rivals.
 //! - The lineage ([`zk_jute::epochs::Lineage`]) has the table of epochs, and the match zxids of the voters.
 //!
 //! ## Lost and wrong data

@@ -111,11 +111,25 @@ pub const ALL: &[(&str, &str)] = &[
         "probe_outlives_its_role",
         "a follower serves early because of an earlier role's resync, and repeats a write",
     ),
-    ("earlier_ensemble_wins", "a voter with data from before the file `initialize` undoes new writes"),
+    ("histories_have_no_names", "the highest zxid wins, even if it is of another history"),
+    ("empty_quorum_beats_data", "a quorum that has seen only health checks replaces the data of a member"),
     (
-        "emptied_member_elects_the_earlier_ensemble",
-        "a new disk lets data from before the file `initialize` win",
+        "quorum_undoes_a_decision",
+        "voters that a person has left out return as a quorum, and undo the writes since",
     ),
+    ("new_host_counts_as_intact", "hosts that have run alone vote as if they had always been members"),
+    ("leader_seeks_no_rival", "a leader goes on serving beside a voter that serves a later branch"),
+    ("follower_seeks_no_rival", "a voter that only a follower lists goes on alone beside the ensemble"),
+    ("written_list_forgets_former_voters", "a quorum of a shorter list serves beside one of the former list"),
+    (
+        "list_gives_up_running_voters",
+        "a list gives up the writes of voters that it leaves out, although they run",
+    ),
+    (
+        "new_voters_wait_for_a_new_quorum",
+        "new voters wait for an absent one, although intact ones have each commit",
+    ),
+    ("trusted_voter_hides_the_wait", "after `trust` on one member, the next names no command and refuses it"),
     ("observer_with_more_ignored", "voters that have lost their data go on beside an observer that has it"),
     (
         "absent_observer_ignored",

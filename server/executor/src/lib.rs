@@ -163,6 +163,7 @@ fn marker(host: &mut impl Host, marker: &Marker) -> Result<Persisted, StoreError
         Marker::TakeBack => store.take_back()?,
         Marker::Confirmed(current) => store.confirm_history(*current)?,
         Marker::Lineage(lineage) => store.record_lineage(lineage),
+        Marker::DurableLineage(lineage) => store.record_lineage_durably(lineage)?,
         Marker::Diverged => store.mark_diverged()?,
         Marker::Copy(is_copy) => store.record_copy(*is_copy)?,
         Marker::Committed(zxid) => store.record_committed(*zxid)?,

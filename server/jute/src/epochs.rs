@@ -5,27 +5,26 @@
 
 use std::collections::BTreeMap;
 
+use crate::history::HistoryRecord;
 use crate::{Epoch, ServerId, Zxid};
 
 /// A table forgets its oldest epochs beyond this number.
 pub const ROWS_MAX: usize = 128;
 
 /// Returns the epoch after which an ensemble goes on if it may have lost writes. `known` is the highest epoch of which its members
-/// know, and `wall_ms` the Unix time.
+/// know.
 ///
-/// An absent member may have seen later epochs. With the next one, the ensemble would lose an election to that member, which
-/// would undo all writes since. Its clients would also refuse servers that are behind them.
-pub fn skip_epochs(known: Epoch, wall_ms: i64) -> Epoch {
+/// An absent member may have seen later epochs, and its clients refuse servers that are behind them. A Java member would also win an
+/// election with such an epoch, because it knows no [branches](crate::history::Branch).
+pub fn skip_epochs(known: Epoch) -> Epoch {
     const EPOCHS_SKIPPED: u32 = 1000;
-    // The absent member may have gone through an earlier skip. So the epoch also grows with the clock, from 2026 on.
-    const CLOCK_START_MS: i64 = 1_767_225_600_000;
-    const MS_OF_AN_EPOCH: i64 = 30_000;
-    // A member without data believes no epoch above 2^24.
-    const CLOCK_EPOCH_MAX: i64 = 15_000_000;
+    // From this epoch on, zxids exceed 2^53, and tools that read numbers as doubles get them wrong.
+    const FIRST_INEXACT: u32 = 1 << 21;
 
-    let by_clock = (wall_ms.saturating_sub(CLOCK_START_MS) / MS_OF_AN_EPOCH).clamp(0, CLOCK_EPOCH_MAX) as u32;
-    let skipped = known.get().saturating_add(EPOCHS_SKIPPED).min(Epoch::MAX.get());
-    Epoch::new(skipped.max(by_clock))
+    // Near that epoch, a skip takes only a small part of those that are left.
+    let skipped =
+        FIRST_INEXACT.checked_sub(known.get()).map_or(EPOCHS_SKIPPED, |left| EPOCHS_SKIPPED.min(left / 100));
+    Epoch::new(known.get().saturating_add(skipped).min(Epoch::MAX.get()))
 }
 
 /// One transaction of one history.
@@ -85,19 +84,10 @@ impl EpochTable {
         HistoryPoint { zxid, began_ms: row.and_then(|row| row.began_ms) }
     }
 
-    /// The latest time at which this history can have begun.
-    pub fn began_by_ms(&self) -> Option<i64> {
-        // The time of a later epoch is from another leader, whose clock may be behind that of the first.
-        const CLOCK_ERROR_MS: i64 = 3_600_000;
-
-        let oldest_known_ms = self.0.iter().find_map(|row| row.began_ms);
-        self.began_empty_ms().or(oldest_known_ms.map(|ms| ms.saturating_add(CLOCK_ERROR_MS)))
-    }
-
-    /// When an ensemble began this history with an empty tree. `None` if the table does not reach back that far.
-    pub fn began_empty_ms(&self) -> Option<i64> {
-        let [empty, first, ..] = self.0.as_slice() else { return None };
-        if empty.zxid == Zxid::ZERO { first.began_ms } else { None }
+    /// Whether one leader has written an epoch of both histories. `None` if the tables date no epoch of the same number.
+    pub fn shares_an_epoch(&self, other: &Self) -> Option<bool> {
+        let times = self.0.iter().filter_map(|row| row.began_ms.zip(other.point(row.zxid).began_ms));
+        times.map(|(own, others)| own == others).max()
     }
 
     /// True if an epoch of this history ends with `last`, and `next` is of the one after it.
@@ -147,6 +137,7 @@ pub struct Lineage {
     pub has_other_voters: bool,
     /// A person has let these files serve without those voters, as a copy that never joins them.
     pub is_detached: bool,
+    pub record: HistoryRecord,
 }
 
 /// Equal trees have equal fingerprints on each member.
@@ -188,13 +179,11 @@ mod tests {
     }
 
     #[test]
-    fn only_a_table_that_reaches_back_to_the_empty_tree_dates_its_beginning_exactly() {
-        let whole = history(&[(1, 9, 5_000), (2, 3, 200)]);
-        assert_eq!((whole.began_empty_ms(), whole.began_by_ms()), (Some(5_001), Some(5_001)));
-
-        let later: EpochTable = whole.rows()[2..].iter().copied().collect();
-        assert_eq!(later.began_empty_ms(), None);
-        assert!(later.began_by_ms() > whole.began_empty_ms(), "the second leader's clock is behind");
+    fn a_skip_goes_beyond_the_known_epoch_and_keeps_zxids_exact_as_doubles() {
+        assert_eq!(skip_epochs(Epoch::new(5)), Epoch::new(1005));
+        let after_many = (0..100_000).fold(Epoch::new(1_100_000), |epoch, _| skip_epochs(epoch));
+        assert!(Zxid::new(after_many, u32::MAX).0 < 1 << 53);
+        assert_eq!(skip_epochs(Epoch::MAX), Epoch::MAX);
     }
 
     #[test]

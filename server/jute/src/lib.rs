@@ -19,6 +19,7 @@ pub mod consts;
 pub mod damage;
 pub mod election;
 pub mod epochs;
+pub mod history;
 pub mod ids;
 pub mod keeper;
 pub mod proxy;

@@ -234,6 +234,7 @@ pub fn peer_config(options: &Options, node: &Node) -> PeerConfig {
     PeerConfig {
         my_id: ServerId(id),
         membership,
+        ensemble_ids: node.written.iter().map(|written| written.ensemble_id.to_owned()).collect(),
         tick_ms: options.tick_ms,
         init_limit: options.init_limit,
         sync_limit: options.sync_limit,

@@ -151,10 +151,18 @@ impl Outages<'_> {
         let (_, member) = self.leader_and_follower();
         let is_fenced = self.prng.chance(300);
         let first = if is_fenced { AdminAction::Fence { reason: "for a resync".into() } } else { resync() };
-        if !self.ask(member, first) {
+        // The member goes on logging until it has carried the request out, and forgets its log at once after that.
+        let (answered, done) = (self.world.answered_actions, self.world.counters.admin_actions);
+        let mut bound = self.log_end(member);
+        self.world.ask(member, first);
+        self.world.settle_network();
+        self.world.run_until(self.world.now() + TICKS_TO_SERVE * TICK, |world| {
+            bound = bound.max(world.peer_status(member).unwrap_or_default().zxid_appended);
+            world.answered_actions > answered
+        });
+        if self.world.counters.admin_actions == done {
             return Err(needless("a follower of a healthy ensemble refuses a request"));
         }
-        let bound = self.log_end(member);
 
         self.pause(200);
         self.stop_all_but_a_quorum(Some(member));

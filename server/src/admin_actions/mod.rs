@@ -341,6 +341,7 @@ pub(crate) fn answer(done: ActionResult) -> Value {
         ActionResult::Fenced => json!({ "fenced": true }),
         ActionResult::Unfenced => json!({ "fenced": false }),
         ActionResult::Trusted => json!({ "trusted": true }),
+        ActionResult::WentOn { gives_up } => json!({ "trusted": true, "gives_up": gives_up }),
         ActionResult::TrustedFiles(TrustedHistory { last, logged, kept }) => {
             let known = if logged > last {
                 format!("the transactions after {last} up to {logged}")

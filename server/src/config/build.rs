@@ -274,7 +274,6 @@ fn build(settings: &mut Settings, sources: &Sources, initial_text: String) -> Op
         ensemble,
         own_line,
         home,
-        ensemble_ids: read_ensemble_ids(settings),
         auto_session_secret: settings.flag("autoSessionSecret"),
         following: None,
         overruled: choice.overruled,
@@ -490,6 +489,7 @@ fn read_peer(
     PeerConfig {
         my_id,
         membership,
+        ensemble_ids: read_ensemble_ids(settings),
         tick_ms,
         init_limit,
         sync_limit,

@@ -31,8 +31,6 @@ pub struct Config {
     pub home: Option<Home>,
     /// Present if the members are not those of the configuration file.
     pub overruled: Option<Overruled>,
-    /// `ensemble.id`.
-    pub ensemble_ids: Vec<String>,
     /// `autoSessionSecret`.
     pub auto_session_secret: bool,
     /// Present while the `follow.*` settings apply.

@@ -100,7 +100,7 @@ pub use retained::list::{
     RetainedData, RetainedKind, discard, discard_older_quarantines, list_retained, retained_of_kind,
 };
 pub use retained::quarantine::{ResyncMarker, headroom_for_resync};
-pub use retained::replaced::make_room_for_restore;
+pub use retained::replaced::{highest_retained_epoch, make_room_for_restore};
 pub use scrub::fallback::Fallback;
 pub use scrub::self_check::ExpectedFiles;
 pub use snapshot::reader::{NullSink, load_snapshot, read_snapshot};

@@ -34,6 +34,8 @@ pub(crate) const HARD_STATE_COPY: &str = "promises-copy";
 pub(crate) const IDENTITIES: &str = "identities";
 /// The table of epochs, the match zxids and the fingerprints of snapshots; see [`crate::record::lineage`].
 pub(crate) const LINEAGE: &str = "lineage";
+/// The `lineage` as it was when the record of the history last changed.
+pub(crate) const LINEAGE_COPY: &str = "lineage-copy";
 /// The `lineage` of a snapshot that is being installed.
 pub(crate) const STAGED_LINEAGE: &str = "lineage.staged";
 /// Takes the place of the bit "copy" in the record, which `forceSync=no` does not have.

@@ -156,7 +156,7 @@ fn no_purge_and_no_resync_removes_a_kept_history() {
 /// Both histories are of epoch 1, so the leader answers with TRUNC, or with a DIFF that may be empty.
 #[test]
 fn a_member_keeps_its_history_when_the_majority_has_begun_again() {
-    for new in [0, 5, 30, 60] {
+    for new in [1, 5, 30, 60] {
         let dir = tempfile::tempdir().expect("directory");
         let mut ensemble = Ensemble::below(dir.path(), 3);
         ensemble.start();

@@ -323,6 +323,13 @@ fn check_growth_from_a_standalone_server(own_nodes: usize) {
     eventually("it looks for a leader", || ensemble.members[0].role() == "looking");
     ensemble.members[1..].iter_mut().for_each(|member| member.spawn(&[]));
 
+    // Three histories have data, so a person must choose.
+    if own_nodes > 0 {
+        let first = &ensemble.members[0];
+        eventually("it names all histories", || first.log().contains("; server 3 has history"));
+        first.trust();
+    }
+
     eventually("all members serve", || ensemble.members.iter().all(is_synced));
     for member in &ensemble.members {
         assert_eq!(member.client().children("/").expect("children").len(), 1 + NODES, "{}", member.log());

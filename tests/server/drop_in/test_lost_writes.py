@@ -229,14 +229,17 @@ def test_a_member_that_returns_to_a_shortened_list_undoes_no_write(tmp_path, set
     with Hosts(tmp_path, OURS, size=5, settings=settings) as hosts:
         hosts.start()
         hosts.write("old")
-        time.sleep(1)  # members learn the voters from a PING, which comes once in a tick
         hosts.stop()
         for _ in range(2):
             hosts.start(3, 4, 5)
             hosts.stop()
         for member in hosts.some(1, 2, 3):
             member.shell("sed -i '/^server.[45]/d' zoo.cfg")
-        hosts.start(1, 2)
+        boot(hosts, 1, 2)
+        for member in hosts.some(1, 2):
+            wait_until(lambda member=member: "waits for server 3" in member.said(), READY_TIMEOUT_S, "it misses the former voter")
+        trust(hosts[2])
+        hosts.wait_ready(1, 2)
         hosts.write("since")
 
         hosts.stop()
@@ -258,12 +261,12 @@ def test_a_voter_from_before_the_file_initialize_undoes_no_write(hosts, disk):
     hosts.run({"same": "true", "new": 'rm -r "$DIR/version-2"', "moved": MOVE_DISK}[disk], 1)
     boot(hosts, 3, 1)
     assert_no_service(hosts)
-    assert disk == "new" or "the data of server 3 is from before this ensemble began" in status_of(hosts[1])
+    assert disk == "new" or "have different histories" in status_of(hosts[1])
     boot(hosts, 2)
     if disk != "same":
         assert_no_service(hosts)
-        assert "gives up only the data of server 3" in status_of(hosts[1])
-        trust(hosts[1])
+        assert "have different histories" in status_of(hosts[2])
+        trust(hosts[2])
     hosts.wait_ready()
     assert all(member.nodes() == {"since"} for member in hosts.members)
     assert only_copies_of(hosts[3], "older")
@@ -284,7 +287,7 @@ def test_a_voter_from_before_the_file_initialize_does_not_win_a_tie(hosts):
     hosts.run('rm -r "$DIR/version-2"', 2)
     boot(hosts, 1, 2, 3)
     assert_no_service(hosts)
-    trust(hosts[2])
+    trust(hosts[1])
     hosts.wait_ready()
     assert all(member.nodes() == {"new"} for member in hosts.members)
 
@@ -325,7 +328,6 @@ def test_emptied_voters_wait_for_an_observer_that_has_the_data(tmp_path, remedy,
 def test_a_member_does_not_run_standalone_beside_the_other_voters(hosts):
     hosts.start()
     hosts.write("old")
-    time.sleep(1)  # members learn the voters from a PING, which comes once in a tick
     hosts.stop()
     hosts[1].shell("sed -i '/^server.[23]/d' zoo.cfg")
 
@@ -352,11 +354,10 @@ def test_a_member_does_not_run_standalone_beside_the_other_voters(hosts):
 
 
 @pytest.mark.parametrize("others", ["old", "new"])
-def test_a_copy_that_has_served_standalone_joins_only_empty_voters(hosts, others):
+def test_a_copy_that_has_served_standalone_fills_only_empty_voters(hosts, others):
     """Fault: its log was the longest of the epoch, so it won the election, and undid the writes of two intact members."""
     hosts.start()
     hosts.write("old")
-    time.sleep(1)  # members learn the voters from a PING, which comes once in a tick
     hosts.stop(1)
     hosts[1].shell("cp zoo.cfg member.cfg; sed -i '/^server\\./d' zoo.cfg; zk-server trust zoo.cfg")
     hosts.start(1)
@@ -368,11 +369,10 @@ def test_a_copy_that_has_served_standalone_joins_only_empty_voters(hosts, others
 
     hosts[1].shell("cp member.cfg zoo.cfg")
     if others == "old":
-        boot(hosts, 2)
-        assert hosts[1].launch().process.wait(READY_TIMEOUT_S) == 2
-        assert "have served standalone as a copy" in hosts[1].said()
-        hosts.stop(2)
-        hosts.run(MOVE_AWAY, 1)
+        boot(hosts, 2, 1)
+        assert_no_service(hosts)
+        assert "have different histories" in status_of(hosts[1])
+        hosts.stop()
     else:
         hosts.run(MOVE_AWAY, 2, 3)
 
@@ -380,6 +380,7 @@ def test_a_copy_that_has_served_standalone_joins_only_empty_voters(hosts, others
         hosts.start()
         with client(hosts[1].address) as zk:
             assert ("theirs" if others == "old" else "most") in zk.get_children("/old")
+        assert bool(hosts[1].kept_histories()) == (others == "old")
         hosts.stop()
 
 
@@ -496,3 +497,92 @@ def test_the_others_serve_if_the_winner_of_an_election_freezes(tmp_path):
 
         hosts.start(2)
         assert hosts[2].nodes() == {"old"}
+
+
+def test_a_volume_of_another_ensemble_replaces_no_data(hosts, tmp_path):
+    with Hosts(tmp_path / "staging", OURS) as staging:
+        hosts.start()
+        hosts.write("production")
+        hosts.stop()
+        for name in ("one", "two", "three"):
+            staging.start()
+            staging.write(name)
+            staging.stop()
+    hosts.run(f'{MOVE_AWAY}; mv "{staging[3].folder}" "$DIR"', 3)
+
+    boot(hosts, 3, 1)
+    assert_no_service(hosts)
+    assert re.search(r"server 1 has history \w{8} up to .*; server 3 has history \w{8} up to ", status_of(hosts[1]))
+
+    boot(hosts, 2)
+    hosts.wait_ready()
+    assert all(member.nodes() == {"production"} for member in hosts.members)
+    assert only_copies_of(hosts[3], "three")
+
+
+def test_new_hosts_that_have_passed_a_health_check_wait_for_the_server_with_the_data(hosts):
+    for member in hosts.members:
+        member.shell("cp zoo.cfg member.cfg; sed -i '/^server\\./d' zoo.cfg")
+        hosts.start(member.sid)
+        if member.sid == 1:
+            hosts.write("old")
+        for _ in range(3 * member.sid):
+            member.nodes()
+        hosts.stop()
+        member.shell("cp member.cfg zoo.cfg")
+
+    boot(hosts, 2, 3)
+    assert_no_service(hosts)
+    hosts.start(1)
+    hosts.wait_ready()
+    assert all(member.nodes() == {"old"} and not member.alarms() for member in hosts.members)
+
+
+def test_a_rolling_restart_with_a_shorter_list_gives_no_second_leader(tmp_path):
+    with Hosts(tmp_path, OURS, size=5) as hosts:
+        hosts.start()
+        hosts.write("old")
+        for sid in (1, 2):
+            hosts.stop(sid)
+            hosts[sid].shell("sed -i '/^server.[45]/d' zoo.cfg")
+            boot(hosts, sid)
+
+        wait_until(lambda: hosts[1].mode() or hosts[1].asks_for() == "trust", READY_TIMEOUT_S, "member 1 has joined, or waits")
+        assert [member.mode() for member in hosts.members].count("leader") == 1
+        hosts.write("meanwhile")
+
+        hosts.stop(3, 4, 5)
+        hosts[3].shell("sed -i '/^server.[45]/d' zoo.cfg")
+        boot(hosts, 3)
+        hosts.wait_ready(1, 2, 3)
+        assert all(member.nodes() == {"old", "meanwhile"} for member in hosts.running())
+
+
+def test_voters_that_a_list_has_left_out_return_without_undoing_a_write(hosts):
+    hosts.start()
+    hosts.write("old")
+    hosts.stop()
+    hosts[1].shell("cp zoo.cfg member.cfg; sed -i '/^server.[23]/d' zoo.cfg; echo standaloneEnabled=false >>zoo.cfg")
+    hosts.start(1)
+    hosts.write("alone")
+
+    boot(hosts, 2, 3)
+    wait_until(lambda: all("To keep the writes of server 1" in member.said() for member in hosts.some(2, 3)), READY_TIMEOUT_S, "both wait")
+    hosts.stop(1)
+    hosts[1].shell("cp member.cfg zoo.cfg")
+    boot(hosts, 1)
+    hosts.wait_ready()
+    assert all(member.nodes() == {"old", "alone"} and not member.alarms() for member in hosts.members)
+
+
+def test_a_quorum_that_has_begun_empty_takes_the_data_of_a_voter_that_returns(hosts):
+    hosts.start()
+    hosts.write("old")
+    hosts.stop()
+    hosts.run(f'{MOVE_AWAY}; touch "$DIR/initialize"', 1, 2)
+    hosts.start(1, 2)
+    assert hosts[1].nodes() == set()
+
+    hosts.start(3)
+    hosts.wait_ready()
+    assert all(member.nodes() == {"old"} and not member.alarms() for member in hosts.members)

@@ -80,8 +80,6 @@ def test_an_outvoted_leader_makes_a_quarantine_and_only_it_reports_a_divergence(
 def test_writes_of_a_standalone_server_are_kept_although_the_ensemble_has_their_zxids(stage: Stage, tmp_path: Path) -> None:
     zoo = written(stage, tmp_path, {})
     forked, other = zoo.followers()
-    # The number before the last checksum says that the member has other voters.
-    wait_until(lambda: (forked.data / "version-2/lineage").read_bytes()[-9:-8] == b"\x01", 10, "the member has recorded the voters")
     forked.stop()
     config = forked.config.read_text()
     forked.config.write_text(re.sub(r"(?m)^server\..*", "", config))
@@ -93,9 +91,8 @@ def test_writes_of_a_standalone_server_are_kept_although_the_ensemble_has_their_
                 zk.create(f"/at-{member.sid}-", sequence=True)
     forked.stop()
     forked.config.write_text(config)
-    # A server of 0.4.0 writes no trailer, so nothing says that these files have served standalone.
-    lineage = forked.data / "version-2/lineage"
-    lineage.write_bytes(lineage.read_bytes()[:-16])
+    # Without this file, nothing says that these files have served standalone.
+    (forked.data / "version-2/lineage").unlink()
     assert unusual(zoo, forked.start())["HistoryKept"] == 1
 
 

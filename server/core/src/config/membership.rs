@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use zk_jute::history::VoterSet;
 use zk_jute::txn::{LoggedTxn, Txn};
 use zk_jute::{OpCode, ServerId, Zxid};
 
@@ -60,6 +61,17 @@ impl Membership {
         self.members.values().filter(|member| member.line.voter).map(|member| member.id)
     }
 
+    /// Weights count only in a list with groups.
+    pub(crate) fn voter_set(&self) -> VoterSet {
+        if !self.is_hierarchical() {
+            return VoterSet::majority_of(self.voters());
+        }
+        let voters = self.members.values().filter(|member| member.line.voter);
+        VoterSet {
+            voters: voters.map(|member| (member.id, (member.weight, member.group.unwrap_or(0)))).collect(),
+        }
+    }
+
     /// Members that do not vote, by id.
     pub fn observers(&self) -> impl Iterator<Item = ServerId> + '_ {
         self.members.values().filter(|member| !member.line.voter).map(|member| member.id)
@@ -82,7 +94,7 @@ impl Membership {
         self.members.keys().any(|id| other.members.contains_key(id)) && !self.shares_an_address_with(other)
     }
 
-    fn quorum_addresses(&self) -> impl Iterator<Item = &HostPort> {
+    pub(crate) fn quorum_addresses(&self) -> impl Iterator<Item = &HostPort> {
         self.members.values().flat_map(|member| &member.line.quorum)
     }
 

@@ -63,6 +63,8 @@ pub struct PeerConfig {
     pub my_id: ServerId,
     /// As found on disk. `None`: a standalone server without election or quorum.
     pub membership: Option<Configurations>,
+    /// The values of `ensemble.id`.
+    pub ensemble_ids: Vec<String>,
     /// Milliseconds; upstream requires it in the file, 2000 is usual.
     pub tick_ms: u64,
     /// Ticks.
@@ -101,7 +103,7 @@ pub struct PeerConfig {
     pub memory: MemoryBudget,
     /// Smaller for tests only.
     pub intake: IntakeLimits,
-    /// Seed for the jitter of snapshots, so that members do not all snapshot at once.
+    /// Seed for the jitter of snapshots, so that members do not all snapshot at once, and for the ids of branches.
     pub seed: u64,
     /// Rules that the request pipeline needs.
     pub rules: Rules,

@@ -1,45 +1,72 @@
 //! Which sets of members are quorums (upstream `QuorumMaj`, `QuorumHierarchical`, `SyncedLearnerTracker`).
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use smallvec::SmallVec;
+use zk_jute::history::VoterSet;
 use zk_jute::{ServerId, Zxid};
 
 use crate::config::{Configurations, Membership};
 use crate::mutants::mutant;
 
 /// Decides about quorums. While a change of the members is under way, a quorum is one of the old and of the new ones.
+///
+/// A person can also write another list without a `reconfig`. Five voters shrink to 1, 2 and 3, and 1 and 2 restart first. They are a
+/// quorum of their list, while 3, 4 and 5 still serve under the old one. So until a leader has served under a written list, its
+/// quorum must meet each quorum of the *former* voters. If the list leaves too many of those out, the quorum needs all that it has
+/// kept, and gives up only what the others have.
 #[derive(Clone, Debug)]
 pub struct QuorumVerifier {
     /// One, or the committed and the proposed one.
     views: Vec<VoterSet>,
     /// The transaction that has proposed the second one.
     proposed_at: Zxid,
-}
-
-/// The voters of one configuration.
-#[derive(Clone, Debug)]
-struct VoterSet {
-    /// Weight and group of every voter. Without groups all voters are of group 0.
-    voters: BTreeMap<ServerId, (u32, u32)>,
-    hierarchical: bool,
+    former: Vec<VoterSet>,
 }
 
 impl QuorumVerifier {
     /// The verifier of one configuration.
     pub fn new(membership: &Membership) -> Self {
-        Self { views: vec![VoterSet::new(membership)], proposed_at: Zxid::ZERO }
+        Self { views: vec![membership.voter_set()], proposed_at: Zxid::ZERO, former: Vec::new() }
     }
 
     /// The verifier of what a member knows.
     pub fn of(configurations: &Configurations) -> Self {
-        let committed = VoterSet::new(&configurations.committed);
+        let committed = configurations.committed.voter_set();
         let seen = configurations.seen.as_ref().filter(|_| !mutant!("reconfig_by_old_quorum"));
         let proposed_at = Zxid(seen.map_or(0, |seen| seen.version));
         Self {
-            views: [committed].into_iter().chain(seen.map(|seen| VoterSet::new(seen))).collect(),
+            views: [committed].into_iter().chain(seen.map(|seen| seen.voter_set())).collect(),
             proposed_at,
+            former: Vec::new(),
         }
+    }
+
+    /// The same for members that have last served with `former`.
+    #[must_use]
+    pub(crate) fn after(self, former: &[VoterSet]) -> Self {
+        let former = former.iter().filter(|voters| Some(*voters) != self.views.first()).cloned().collect();
+        Self { former, ..self }
+    }
+
+    pub(crate) const fn has_former_voters(&self) -> bool {
+        !self.former.is_empty()
+    }
+
+    /// The former voters that still count for a quorum.
+    fn kept_of(&self, former: &VoterSet) -> Vec<ServerId> {
+        former.weighted().filter(|voter| self.weight(*voter) > 0).collect()
+    }
+
+    /// True if former voters that count no more could be a quorum by themselves.
+    pub(crate) fn leaves_a_quorum_out(&self) -> bool {
+        self.former.iter().any(|former| !former.meets_every_quorum(&self.kept_of(former)))
+    }
+
+    /// The former voters without which `members` may miss a commit.
+    pub(crate) fn awaited_former_voters(&self, members: &[ServerId]) -> impl Iterator<Item = ServerId> {
+        let unmet = self.former.iter().filter(|former| !former.meets_every_quorum(members));
+        unmet.flat_map(|former| self.kept_of(former)).filter(|voter| !members.contains(voter))
     }
 
     /// True if `sid` takes part in quorums.
@@ -75,6 +102,7 @@ impl QuorumVerifier {
     pub fn is_quorum(&self, members: impl IntoIterator<Item = ServerId>) -> bool {
         let members: SmallVec<[ServerId; 8]> = members.into_iter().collect();
         self.views.iter().all(|view| view.is_quorum(&members))
+            && self.awaited_former_voters(&members).next().is_none()
     }
 
     /// True if each quorum has one of `members`, so that each commit has reached one of them. Half of the voters are enough.
@@ -88,54 +116,15 @@ impl QuorumVerifier {
     pub fn needs_only_votes(&self, members: impl IntoIterator<Item = ServerId>, last: Zxid) -> bool {
         let members: SmallVec<[ServerId; 8]> = members.into_iter().collect();
         let views = &self.views[..if last < self.proposed_at { 1 } else { self.views.len() }];
-        views.iter().all(|view| !view.hierarchical && view.meets_every_quorum(&members))
+        views.iter().all(|view| view.is_majority() && view.meets_every_quorum(&members))
             && !views.iter().all(|view| view.is_quorum(&members))
             && !mutant!("half_of_the_voters_wait")
     }
 
     /// True if a quorum of the committed configuration meets every quorum also without one of its members.
     pub fn is_even(&self) -> bool {
-        self.views.first().is_some_and(|view| !view.hierarchical && view.voters.len().is_multiple_of(2))
+        self.views.first().is_some_and(|view| view.is_majority() && view.voters.len().is_multiple_of(2))
     }
-}
-
-impl VoterSet {
-    /// Hierarchical if any member names a group, majority otherwise.
-    fn new(membership: &Membership) -> Self {
-        let hierarchical = membership.is_hierarchical();
-        let voters = membership.members.values().filter(|member| member.line.voter).map(|member| {
-            let weight = if hierarchical { member.weight } else { 1 };
-            (member.id, (weight, member.group.unwrap_or(0)))
-        });
-        Self { voters: voters.collect(), hierarchical }
-    }
-
-    fn meets_every_quorum(&self, members: &[ServerId]) -> bool {
-        let others: Vec<ServerId> = self.voters.keys().copied().filter(|id| !members.contains(id)).collect();
-        !self.is_quorum(&others)
-    }
-
-    /// True if `members` holds more than half of the voters, or with groups: more than half of the weight in more than
-    /// half of the groups that have any weight.
-    fn is_quorum(&self, members: &[ServerId]) -> bool {
-        let present = self.voters.iter().filter(|(id, _)| members.contains(id)).map(|(_, voter)| voter);
-        if !self.hierarchical {
-            return present.count() * 2 > self.voters.len();
-        }
-        let total = weight_by_group(self.voters.values());
-        let have = weight_by_group(present);
-        let groups = total.values().filter(|weight| **weight > 0).count();
-        let won = have.iter().filter(|(group, weight)| **weight * 2 > total[*group]).count();
-        won * 2 > groups
-    }
-}
-
-fn weight_by_group<'a>(voters: impl Iterator<Item = &'a (u32, u32)>) -> BTreeMap<u32, u64> {
-    let mut groups = BTreeMap::new();
-    for (weight, group) in voters {
-        *groups.entry(*group).or_insert(0) += u64::from(*weight);
-    }
-    groups
 }
 
 #[cfg(test)]
@@ -177,6 +166,23 @@ mod tests {
         let seen = Some(membership("server.2=b:1:2\nserver.3=c:1:2\nserver.4=d:1:2\nversion=7").into());
         let quorum = QuorumVerifier::of(&Configurations { committed, seen });
         assert_eq!([6, 7].map(|last| quorum.needs_only_votes(ids(&[1, 2]), Zxid(last))), [true, false]);
+    }
+
+    #[test]
+    fn a_written_list_needs_the_former_voters_that_it_has_kept() {
+        let after = |former: &[i64], listed: &[i64]| {
+            let servers: String = listed.iter().map(|id| format!("server.{id}=h{id}:1:2\n")).collect();
+            QuorumVerifier::new(&membership(&servers)).after(&[VoterSet::majority_of(ids(former))])
+        };
+
+        let shrunk = after(&[1, 2, 3, 4, 5], &[1, 2, 3]);
+        assert!(!shrunk.is_quorum(ids(&[1, 2])) && shrunk.is_quorum(ids(&[1, 2, 3])));
+        let grown = after(&[1, 2, 3], &[1, 2, 3, 4, 5]);
+        assert!(!grown.is_quorum(ids(&[3, 4, 5])) && grown.is_quorum(ids(&[2, 3, 4])));
+        assert!(!shrunk.leaves_a_quorum_out() && !grown.leaves_a_quorum_out());
+
+        let survivor = after(&[1, 2, 3], &[1]);
+        assert!(survivor.is_quorum(ids(&[1])) && survivor.leaves_a_quorum_out());
     }
 
     #[test]

@@ -23,6 +23,7 @@ use crate::input::DiskError;
 use crate::mutants::{mutant, mutate};
 use crate::recovery::action_checks::{PollVerdict, VoterPoll};
 use crate::recovery::data_state::VotingRule;
+use crate::recovery::history_choice::Standing;
 use crate::recovery::resync::Resync;
 use crate::recovery::voter_replies::AwaitedObserver;
 use crate::recovery::voting::{AdminOverride, UnverifiedCause};
@@ -172,8 +173,13 @@ impl Peer {
                 && self.member.resync.as_ref().is_some_and(Resync::is_syncing)
     }
 
-    /// A person says that the data of this member counts. That either accepts files which may lack writes, or settles whose tree is right.
+    /// A person says that the data of this member counts. That chooses between histories, lets a new list of members go on without the
+    /// former voters, accepts files which may lack writes, or settles whose tree is right. It does only what the status has named.
     fn trust(&mut self, parts: &mut CtxParts<'_>) {
+        if matches!(self.role, RoleState::Looking(_)) && self.trust_in_election(parts) {
+            return;
+        }
+
         let data_state = &self.member.data_state;
         // Under any rule but `Own`, the member may lack acknowledged writes, and does not vote with its files.
         let is_restricted = self.unusable().is_some() || data_state.voting_rule() != VotingRule::Own;
@@ -194,6 +200,29 @@ impl Peer {
             refused("the data of this member is in no doubt")
         };
         self.finish_action(parts, result);
+    }
+
+    /// Ends a wait that is not about the files of this member, and answers. Returns false if there is none.
+    fn trust_in_election(&mut self, parts: &mut CtxParts<'_>) -> bool {
+        self.renew_standing(parts.now.mono);
+        let gives_up = if matches!(self.vote_recovery.standing, Standing::Open(_)) {
+            if !self.choose_own_history(parts.now.mono) {
+                let why = "this member has none of the histories to choose from: run the command on a member whose data is to count";
+                self.finish_action(parts, refused(why));
+                return true;
+            }
+            "the writes of the other histories, whose members keep them in a directory kept-*"
+        } else if self.left_out_voter_with_more().is_some() || !self.awaited_former_voters().is_empty() {
+            self.skip_epochs();
+            self.member.waive_former_voters();
+            "the writes under the former list of members that no voter of the next election has"
+        } else {
+            return false;
+        };
+
+        self.finish_action(parts, Ok(ActionResult::WentOn { gives_up }));
+        self.leave(parts, "told to go on with the data that it has");
+        true
     }
 
     /// Lets a member with a new disk vote for each candidate that reaches `bound`. The operator has seen that the member
@@ -571,7 +600,7 @@ impl Peer {
                 let verdict = poll.may_initialize(without, *assume_new);
                 // The caller may be wrong about a silent voter, whose data must not undo the writes of the new ensemble.
                 if verdict == PollVerdict::Allowed && !poll.silent().is_empty() {
-                    self.skip_epochs(now.wall_ms);
+                    self.skip_epochs();
                 }
                 (verdict, Marker::Initialize)
             }

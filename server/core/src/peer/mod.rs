@@ -8,7 +8,6 @@ mod admin_actions;
 mod audit;
 mod commands;
 mod drain;
-mod earlier_ensemble;
 mod failed_attempts;
 mod handover_pause;
 mod headroom;
@@ -22,6 +21,7 @@ mod persisted;
 mod proposed_members;
 mod read_only;
 mod restore;
+mod rivals;
 mod roles;
 mod silent_leader;
 mod slow_disk;
@@ -33,7 +33,7 @@ mod votes;
 mod waiting;
 mod watch_guard;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use zk_jute::damage::{LastAcked, LogPosition};
@@ -47,6 +47,7 @@ use crate::input::{Diagnosis, LinkEvent, LinkId};
 use crate::intake::AcceptedInputs;
 use crate::job::{JobProduct, JobResult};
 use crate::mutants::{mutant, mutate};
+use crate::recovery::history_choice::Standing;
 use crate::recovery::vote_wait::VoteWait;
 use crate::recovery::voter_replies::VoterReplies;
 use crate::recovery::voting::AdminOverride;
@@ -140,8 +141,11 @@ struct VoteRecovery {
     /// The member has undone a resync, because no voter had its history. That resync was allowed, so the member needs no
     /// operator's permission for the next one.
     has_taken_files_back: bool,
-    /// See [`earlier_ensemble`]. Bound: the voters.
-    earlier_voters: BTreeSet<ServerId>,
+    /// No voter had more than its unverified files, so it goes on with them.
+    has_resumed: bool,
+    standing: Standing,
+    /// See [`crate::recovery::history_summary::Summary::choice`].
+    choice: u32,
 }
 
 /// A stop under way.
@@ -170,6 +174,8 @@ pub struct Peer {
     vote_recovery: VoteRecovery,
     /// When [`Self::check_vote`] is due.
     next_vote_check: Instant,
+    /// When [`Self::probe_for_rivals`] is due.
+    next_rival_probe: Instant,
     /// Why the running election waits, as of the last check.
     vote_wait: Option<VoteWait>,
     /// The newest configuration that came with a vote.
@@ -217,6 +223,7 @@ impl Peer {
             replies: VoterReplies::default(),
             vote_recovery: VoteRecovery::default(),
             next_vote_check: now.mono,
+            next_rival_probe: now.mono,
             vote_wait: None,
             announced_members: None,
             designated: None,
@@ -292,6 +299,7 @@ impl Peer {
         self.take_deferred(parts);
         self.excuse_unreachable(parts);
         self.tick(parts);
+        self.probe_for_rivals(parts);
         // A follower with a slow disk sends its clients away, and a leader hands over.
         self.watch_disk(parts);
         self.hand_over_if_full(parts);

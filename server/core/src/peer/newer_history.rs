@@ -1,7 +1,7 @@
 //! What a member does if its history is of a later epoch than the leader's.
 //!
-//! That happens only if a quorum has lost its data and gone on without [skipping epochs](zk_jute::epochs::skip_epochs), as Java
-//! servers do, or if the files are from another ensemble. The member would win the next election, and undo all writes since. So it
+//! That happens only if the files are of another history, or if Java servers have lost their data and gone on. No member may follow
+//! an older epoch than it has logged, and beside Java members it would win the next election, and undo all writes since. So it
 //! *yields*: it moves its files to `kept-*`, which raises the alert for lost writes, and copies the leader's data.
 //!
 //! The votes of one election may be old messages. So the member first polls the voters, as before a resync.

@@ -32,7 +32,7 @@ const BACKOFF_TICKS_MAX: u64 = 30;
 
 const MEMBERS_MISSING: &str = "this server has been a member of an ensemble, and would now run standalone beside the other voters, \
      so that writes would be lost. Put the server.N lines of all members back. If the others are gone for good, leave only the line \
-     of this server, and set standaloneEnabled=false. If these files are a copy that will never join them, run `zk-server trust`";
+     of this server, and set standaloneEnabled=false (ZOO_STANDALONE_ENABLED in the image). If these files are a copy that will never join them, run `zk-server trust`";
 
 /// The longest turn of the old or the new voters in an election. That is the usual `syncLimit`. A higher one is meant for slow disks,
 /// which do not delay a vote, and would only prolong a turn in which no candidate can win.
@@ -235,8 +235,6 @@ impl Peer {
             // So a standalone server always gets the shortest backoff after a failed write. A member of an ensemble resets the
             // count only when a write has succeeded in a role that serves.
             self.disk_failures = 0;
-        } else if let Some(reason) = self.refusal_of_detached_copy() {
-            return self.halt(parts, reason);
         } else if self.adopt_announced_members(parts) {
             // Another member's vote has announced a newer configuration, which is being written. The next role begins when that
             // is in force, so that the election counts the right voters.
@@ -278,6 +276,12 @@ impl Peer {
             finalize_ms: config.election_finalize_ms,
         };
 
+        // The voters that the list leaves out may have gone on meanwhile.
+        if self.member.quorum().leaves_a_quorum_out() {
+            self.skip_epochs();
+        }
+        self.renew_standing(parts.now.mono);
+
         // A member that may have lost acknowledged writes abstains, or votes only for a log with its required position. The first
         // vote and the candidacy below depend on that rule.
         self.update_voting_rule(parts);
@@ -293,7 +297,7 @@ impl Peer {
         // With `listen_first`, the member offers itself only `delay_ms` after it has heard a quorum. There is a delay if its tree
         // may be wrong, so that a member with a right one wins. `unheard` marks a leader that heard no quorum: it may be able to
         // send and not to receive, and would then win each election again, and never lead.
-        let delay_ms = self.candidacy_delay_ms();
+        let delay_ms = self.candidacy_delay_ms() + self.delay_for_left_out_voters_ms();
         let may_be_deaf = self.unheard;
         mutate!(mutant!("deaf_leader_stands") => may_be_deaf = false);
         if delay_ms > 0 || may_be_deaf {
@@ -315,6 +319,12 @@ impl Peer {
         }
         self.perform(parts, actions);
         self.replay_kept_votes(parts);
+    }
+
+    /// The time in which a voter that the list leaves out calls this member, if it still runs. A leader does so once in a tick, and
+    /// any other member repeats its vote twice in a second.
+    fn delay_for_left_out_voters_ms(&self) -> u64 {
+        if self.member.quorum().leaves_a_quorum_out() { 2 * self.member.config.tick_ms.max(500) } else { 0 }
     }
 
     /// The zxid and the epoch of this member's first vote. A recovering voter names its required position. An observer sends the
@@ -354,8 +364,10 @@ impl Peer {
         // The action `resign` is answered with the winner.
         self.action_elected(parts, outcome.leader);
         if outcome.leader == self.member.my_id() {
+            self.prepare_to_lead();
             self.lead(parts, outcome);
         } else {
+            self.prepare_to_follow(outcome.leader);
             self.learn(parts, outcome.leader, outcome);
         }
     }

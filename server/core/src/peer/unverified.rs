@@ -15,23 +15,37 @@ use zk_jute::{Epoch, ServerId, Zxid};
 
 use super::{CtxParts, Peer, RoleState};
 use crate::admin_actions::Marker;
-use crate::effect::{HaltReason, PersistOp};
+use crate::effect::PersistOp;
 use crate::election::Round;
 use crate::mutants::{mutant, mutate};
 use crate::recovery::data_state::VotingRule;
+use crate::recovery::history_choice::Standing;
 use crate::recovery::history_report::{HistoryKind, HistoryReport};
+use crate::recovery::history_summary::Relation;
 use crate::recovery::voting::{
     AdminOverride, UnverifiedCause, VoteDecision, VoteInput, VoteSettings, VoteStep, decide_vote,
     lacks_candidate,
 };
 
-const COPY_JOINS: &str = "these files have served standalone as a copy, and another voter has data that they could replace. To join \
-     that ensemble, move version-2 away in dataDir and dataLogDir, and start this server again";
-
 /// What this member knows of its own data.
 impl Peer {
-    /// Why this member cannot rely on the history that it has loaded. `None` if it can, or if it has no history or no vote.
+    /// Why this member must ask the other voters before it votes. `None` if it need not, or if it has no history or no vote.
     pub(super) fn unverified_cause(&self) -> Option<UnverifiedCause> {
+        let doubt = self.doubt_of_files();
+        let Standing::Superseded(winners, _) = &self.vote_recovery.standing else { return doubt };
+
+        // A host that has missed a decision has acknowledged nothing since. With a foreign history, it may stand in for one that has.
+        // A person's choice asks for no proof.
+        let own = self.own_summary().unwrap_or_default();
+        let mut summaries = winners.iter().filter_map(|winner| self.replies.summary_of(*winner));
+        let is_left_behind =
+            summaries.any(|summary| own.relation_to(summary) == Relation::Ancestor || summary.choice > 0);
+        let is_accepted = self.vote_recovery.admin_override >= AdminOverride::Trusted;
+        (doubt.is_some() || !(is_left_behind || is_accepted)).then_some(UnverifiedCause::Superseded)
+    }
+
+    /// Why this member may have acknowledged more than its files have.
+    pub(super) fn doubt_of_files(&self) -> Option<UnverifiedCause> {
         let member = &self.member;
         if member.data_state.no_history() || !member.quorum().is_voter(member.my_id()) {
             return None;
@@ -49,24 +63,21 @@ impl Peer {
             return Some(UnverifiedCause::Empty);
         }
 
+        // A person or `resume_with_own_log` has accepted the files as they are.
+        if self.vote_recovery.admin_override >= AdminOverride::Trusted || self.vote_recovery.has_resumed {
+            return None;
+        }
+
         // A copy of the whole volume looks intact to the store. But A ends at 1/5, and B reports that it has seen A log 1/7.
         let lacks_logged_commit = member.journal.durable() < self.replies.match_zxid();
         mutate!(mutant!("match_zxid_ignored") => lacks_logged_commit = member.journal.durable() < Zxid::ZERO);
-        // `Trusted` means that the files were accepted as they are, by a person or by `resume_with_own_log`.
-        let is_accepted = self.vote_recovery.admin_override >= AdminOverride::Trusted;
-        if (lacks_logged_commit || self.member.is_detached_copy_among_voters()) && !is_accepted {
+        if lacks_logged_commit {
             return Some(UnverifiedCause::Restored);
         }
-        None
-    }
 
-    /// A standalone server goes on in the epoch of its files. So its log may be the longest, and yet lack the others' writes. It may
-    /// therefore grow only into an ensemble of empty voters.
-    pub(super) fn refusal_of_detached_copy(&self) -> Option<HaltReason> {
-        let mut histories = self.replies.histories();
-        let meets_data = self.member.is_detached_copy_among_voters()
-            && histories.any(|(_, history)| history.has_leader || history.report.last_acked.1 > Zxid::ZERO);
-        meets_data.then(|| HaltReason::Misconfigured(COPY_JOINS.to_owned()))
+        let is_new_here = member.is_new_here();
+        mutate!(mutant!("new_host_counts_as_intact") => is_new_here = false);
+        is_new_here.then_some(UnverifiedCause::NewHere)
     }
 
     /// The position that the loaded files prove.
@@ -74,23 +85,14 @@ impl Peer {
         let last = self.member.journal.durable();
 
         // Restored files may lack a part of the history with which their current epoch began. So only the log counts.
-        let epoch =
-            if self.unverified_cause().is_some() { last.epoch() } else { self.member.epochs().current };
+        let epoch = if self.doubt_of_files().is_some() { last.epoch() } else { self.member.epochs().current };
         (epoch, last)
     }
 
     pub(super) fn report_for(&self, to: ServerId) -> HistoryReport {
         let (kind, last_acked) =
             self.reported_history().unwrap_or((HistoryKind::Unknown, LogPosition::default()));
-        // The last commit that `to` is known to have logged. If its log ends earlier, it learns that it has lost data.
-        let match_zxid = self.member.lineage_tracker.match_zxid_of(to, self.member.journal.durable());
-        HistoryReport {
-            kind,
-            last_acked,
-            match_zxid,
-            began_by_ms: self.member.journal.epochs().began_by_ms(),
-            began_empty: self.began_empty(),
-        }
+        HistoryReport { kind, last_acked, match_zxid: self.member.match_zxid_of(to) }
     }
 
     /// Returns `None` if this member does not know how much it has.
@@ -119,8 +121,8 @@ impl Peer {
 
         let kind = match self.unverified_cause() {
             None => HistoryKind::Intact,
-            Some(UnverifiedCause::Empty | UnverifiedCause::Restored) => HistoryKind::Restored,
             Some(UnverifiedCause::HardStateDamaged) => HistoryKind::CannotLead,
+            Some(_) => HistoryKind::Restored,
         };
         Some((kind, self.position_in_files()))
     }
@@ -198,7 +200,7 @@ impl Peer {
 
     pub(super) fn ask_all(&self, parts: &mut CtxParts<'_>) {
         let mut members = self.member.quorum().voters();
-        if self.unverified_cause().is_some() {
+        if self.unverified_cause().is_some() || self.vote_recovery.standing != Standing::Unopposed {
             members.extend(self.member.members().committed.observers());
         }
 
@@ -216,18 +218,29 @@ impl Peer {
 impl Peer {
     /// Gives this member the voting rule that the reports allow. Returns the decision, if its vote depends on the reports.
     pub(super) fn update_voting_rule(&mut self, parts: &mut CtxParts<'_>) -> Option<VoteDecision> {
+        if self.is_held_back() {
+            self.member.data_state.restrict(VotingRule::Abstains);
+            return None;
+        }
+
         let Some(cause) = self.unverified_cause() else {
             let data_state = &mut self.member.data_state;
             // A blank member has neither files nor a hard state, but a leader or the operator may have given it a bound.
             if data_state.is_blank() {
                 data_state.restrict(data_state.voting_rule_while_waiting());
+            } else if let Standing::Superseded(_, highest) = self.vote_recovery.standing {
+                data_state.restrict(VotingRule::Requires(highest));
             } else if !data_state.no_history() && data_state.unverified().is_none() {
                 data_state.restrict(VotingRule::Own);
             }
             return None;
         };
 
-        let own = self.position_in_files();
+        let own = if cause == UnverifiedCause::Superseded {
+            LogPosition::default()
+        } else {
+            self.position_in_files()
+        };
         self.replies.forget_reports_of_former_voters(self.member.quorum());
         let observers: Vec<ServerId> = self.member.members().committed.observers().collect();
         let input = VoteInput {
@@ -236,6 +249,7 @@ impl Peer {
             own,
             admin_override: self.vote_recovery.admin_override,
             quorum: self.member.quorum(),
+            is_list_written: !self.member.members().committed.is_from_reconfig(),
             observers: &observers,
             now: parts.now.mono,
         };
@@ -248,7 +262,7 @@ impl Peer {
             VotingRule::Requires(bound) if covers(highest, bound)
         );
         if decision.may_lose_commits && !is_bound_reached {
-            self.skip_epochs(parts.now.wall_ms);
+            self.skip_epochs();
         }
 
         // A member that resumes with its own log gets its vote only when the marker for that is durable.
@@ -263,32 +277,32 @@ impl Peer {
         Some(decision)
     }
 
-    /// Makes the next leader that needs this member's vote begin far beyond the epochs that it knows of.
-    pub(super) fn skip_epochs(&mut self, wall_ms: i64) {
-        let (highest, _) = self.replies.highest_position(self.position_in_files());
-        let floor = skip_epochs(highest.max(self.member.epochs().accepted), wall_ms);
+    /// True if this member must not vote, whatever its files have. A member in a resync keeps the rule of its hard state.
+    pub(super) fn is_held_back(&self) -> bool {
+        let is_open = matches!(self.vote_recovery.standing, Standing::Open(_));
+        let has_vote =
+            self.member.quorum().is_voter(self.member.my_id()) && !self.member.data_state.awaits_resync();
+        has_vote && (is_open || self.left_out_voter_with_more().is_some())
+    }
+
+    /// Makes the next leader that needs this member's vote begin a branch, far beyond the epochs that this member knows of.
+    pub(super) fn skip_epochs(&mut self) {
+        let summarized =
+            self.replies.summaries().map(|(_, summary)| summary.position.0).max().unwrap_or_default();
+        let (reported, _) = self.replies.highest_position(self.position_in_files());
+        let floor = skip_epochs(summarized.max(reported).max(self.member.epochs().accepted));
         mutate!(mutant!("forced_vote_takes_the_next_epoch") => floor = Epoch::ZERO);
         self.member.data_state.require_epoch_above(floor);
     }
 
-    /// Skips epochs if a person has written a list of members that leaves voters out, because those may have gone on meanwhile.
-    pub(super) fn notice_dropped_voters(&mut self, wall_ms: i64) {
-        let member = &self.member;
-        let is_written_voter = member.config.membership.is_some()
-            && member.quorum().is_voter(member.my_id())
-            && !member.members().committed.is_from_reconfig();
-        if is_written_voter && member.lineage_tracker.has_voter_outside(member.quorum()) {
-            self.skip_epochs(wall_ms);
-        }
-    }
-
     /// Takes over what a person has allowed, as a load has found it on disk.
-    pub(super) fn found_consent(&mut self, consent: Option<Consent>, wall_ms: i64) {
+    pub(super) fn found_consent(&mut self, consent: Option<Consent>) {
         let admin_override = match consent {
             None => return,
             Some(Consent::Initialize) => AdminOverride::Initialized,
             Some(Consent::Trust) => {
-                self.skip_epochs(wall_ms);
+                self.skip_epochs();
+                self.member.waive_former_voters();
                 AdminOverride::Trusted
             }
         };
@@ -308,7 +322,7 @@ impl Peer {
             self.resume_with_own_log(parts, highest_epoch);
             return None;
         }
-        if self.member.data_state.voting_rule() == rule_before {
+        if self.member.data_state.voting_rule() == rule_before && !self.proposes_rival() {
             return decision;
         }
 
@@ -333,8 +347,7 @@ impl Peer {
         let epoch = if keeps_epoch { current } else { current.min(highest_epoch) };
 
         self.member.io.submit(PersistOp::Marker(Marker::Confirmed(epoch)), parts.out);
-        // Another voter may have seen this member log more. Without the override, `unverified_cause` would doubt the files again.
-        self.vote_recovery.admin_override = self.vote_recovery.admin_override.max(AdminOverride::Trusted);
+        self.vote_recovery.has_resumed = true;
         self.leave(
             parts,
             "no voter that it has heard has more than these files, so this member goes on with them",

@@ -1,15 +1,19 @@
 //! Finds out each tick why an election waits for absent voters, and tells the user. [`VoteWait`] has the words.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use zk_jute::{ServerId, Zxid};
 
 use super::{CtxParts, Peer, RoleState};
 use crate::effect::{Effect, Observation};
+use crate::mutants::mutant;
 use crate::recovery::data_state::VotingRule;
+use crate::recovery::history_choice::Standing;
 use crate::recovery::history_report::HistoryKind;
 use crate::recovery::vote_wait::{Attendance, VoteWait};
 use crate::recovery::voter_replies::AwaitedObserver;
+use crate::recovery::voting::UnverifiedCause;
 use crate::time::Instant;
 
 impl Peer {
@@ -20,8 +24,9 @@ impl Peer {
         }
 
         let lacks_own_vote = self.member.data_state.voting_rule() != VotingRule::Own;
-        let ignores_voters = !self.vote_recovery.earlier_voters.is_empty();
-        let is_needed = lacks_own_vote || ignores_voters || self.voters_without_own_vote().next().is_some();
+        let is_needed = lacks_own_vote
+            || self.member.quorum().has_former_voters()
+            || self.voters_without_own_vote().next().is_some();
         is_needed.then_some(self.next_vote_check)
     }
 
@@ -29,12 +34,29 @@ impl Peer {
     pub(super) fn check_vote(&mut self, parts: &mut CtxParts<'_>) {
         self.next_vote_check = parts.now.mono.plus_ms(self.member.config.tick_ms);
 
-        let own_wait = if self.member.data_state.voting_rule() == VotingRule::Own {
-            None
+        // A summary that has grown old can change the standing.
+        if self.renew_standing(parts.now.mono) {
+            self.reconsider_vote(parts);
+        }
+
+        let own_wait = if let Some(wait) = self.wait_for_rivals(parts.now.mono) {
+            self.ask_all(parts);
+            Some(wait)
+        } else if self.member.data_state.voting_rule() == VotingRule::Own {
+            let awaited = self.awaited_former_voters();
+            (!awaited.is_empty()).then(|| VoteWait::for_former_voters(awaited))
         } else if let Some(decision) = self.reconsider_vote(parts) {
             self.ask_all(parts);
             let (last, highest) = (self.member.journal.durable(), self.highest_known_zxid());
-            self.unverified_cause().and_then(|cause| VoteWait::for_decision(decision, cause, last, highest))
+            let wait = self
+                .unverified_cause()
+                .and_then(|cause| VoteWait::for_decision(decision, cause, last, highest));
+            match &self.vote_recovery.standing {
+                Standing::Superseded(winners, _) => {
+                    wait.map(|wait| wait.naming_winners(&Vec::from_iter(winners.iter().copied())))
+                }
+                _ => wait,
+            }
         } else if self.takes_quarantined_files_back(parts) {
             return;
         } else {
@@ -45,13 +67,7 @@ impl Peer {
             self.wait_without_history()
         };
 
-        // The ordinary texts would call an ignored voter absent, although it runs.
-        let earlier: Vec<ServerId> = self.vote_recovery.earlier_voters.iter().copied().collect();
-        let wait = if earlier.is_empty() || self.member.is_observer() {
-            own_wait.or_else(|| self.wait_of_others())
-        } else {
-            Some(VoteWait::beside_earlier_ensemble(&earlier, own_wait.is_some()))
-        };
+        let wait = own_wait.or_else(|| self.wait_of_others());
         if let Some(wait) = wait.as_ref().filter(|wait| self.vote_wait.as_ref() != Some(wait)) {
             parts.out.emit(Effect::Observe(Observation::LogLine(wait.text.as_str().into())));
         }
@@ -68,6 +84,47 @@ impl Peer {
     pub(super) fn own_wait(&self) -> Option<Arc<str>> {
         let wait = self.present_wait().filter(|wait| wait.is_own)?;
         Some(wait.text.as_str().into())
+    }
+
+    /// The wait of a voter that has heard of another history, or of a voter that its list leaves out.
+    fn wait_for_rivals(&self, now: Instant) -> Option<VoteWait> {
+        if let Standing::Superseded(winners, _) = &self.vote_recovery.standing
+            && self.unverified_cause().is_none()
+        {
+            return Some(VoteWait::for_winners(&Vec::from_iter(winners.iter().copied())));
+        }
+        if !self.is_held_back() {
+            return None;
+        }
+
+        let Standing::Open(rivals) = &self.vote_recovery.standing else {
+            return self.left_out_voter_with_more().map(VoteWait::for_left_out_voter);
+        };
+        let (me, own) = (self.member.my_id(), self.own_summary()?);
+        let summary_of =
+            |member: ServerId| if member == me { Some(&own) } else { self.replies.summary_of(member) };
+        let summaries: Vec<_> =
+            rivals.iter().filter_map(|member| Some((*member, summary_of(*member)?))).collect();
+        Some(VoteWait::for_choice(&summaries, &self.gone_rivals(now), me))
+    }
+
+    /// The former voters for which this member waits, although the voters that do not serve are a quorum of its list.
+    pub(super) fn awaited_former_voters(&self) -> Vec<ServerId> {
+        let (quorum, absent) = (self.member.quorum(), self.absent_voters());
+        // A voter that a person has trusted already may have elected this member, and still needs it.
+        let serves = |voter| {
+            let has_leader = self.replies.history_of(voter).is_some_and(|history| history.has_leader);
+            let is_serving = self.replies.summary_of(voter).is_some_and(|summary| summary.is_serving);
+            has_leader && (is_serving || mutant!("trusted_voter_hides_the_wait"))
+        };
+        let looking: Vec<ServerId> =
+            quorum.voters().into_iter().filter(|voter| !absent.contains(voter) && !serves(*voter)).collect();
+
+        let votes_with_own_log = self.votes_with_own_log() && quorum.is_voter(self.member.my_id());
+        if !votes_with_own_log || !quorum.is_quorum_of_committed(looking.iter().copied()) {
+            return Vec::new();
+        }
+        quorum.awaited_former_voters(&looking).collect::<BTreeSet<_>>().into_iter().collect()
     }
 
     fn wait_without_history(&self) -> Option<VoteWait> {
@@ -145,7 +202,7 @@ impl Peer {
             .map(|(_, history)| history.report.last_acked.1)
             .fold(self.member.journal.durable(), Ord::max);
 
-        let has_data = self.member.data_state.unverified().is_some()
+        let has_data = self.doubt_of_files().is_some_and(|cause| cause != UnverifiedCause::Empty)
             || self.member.data_state.required_position().is_some()
             || self.replies.histories().any(|(_, history)| history.report.has_data() || history.has_leader)
             || matches!(self.observer_beyond_voters(), Some(AwaitedObserver::Newer(_)));

@@ -46,10 +46,8 @@ impl Peer {
         {
             self.replies.record_last_report(from, report);
         }
-        if self.hear_earlier_ensemble(from, report.is_some()) {
-            // Only a member that has a leader answers, which makes the sender give up its data.
-            let is_voter = true;
-            return self.notified_outside_election(parts, from, is_voter, notification);
+        if !self.hear_summary(parts, from, notification, report) {
+            return;
         }
 
         // The notification has brought a newer configuration, which has ended the election or the leadership.
@@ -65,11 +63,6 @@ impl Peer {
         let is_voter = self.member.quorum().is_voter(from);
         if is_voter {
             self.hear_report(parts, from, notification, report);
-            if matches!(self.role, RoleState::Looking(_))
-                && let Some(reason) = self.refusal_of_detached_copy()
-            {
-                return self.halt(parts, reason);
-            }
             // An admin action that polls the voters takes the notification as an answer.
             self.action_heard(parts, from, notification);
         } else {
@@ -82,7 +75,11 @@ impl Peer {
         // The vote may be for a new voter of a proposed configuration that this member does not know.
         self.learn_candidates(parts, from, notification);
 
+        let is_admitted = self.admits(from, notification);
         if let RoleState::Looking(election) = &mut self.role {
+            if !is_admitted {
+                return;
+            }
             let actions = election.receive(from, notification, self.member.quorum(), parts.now.mono);
             return self.perform(parts, actions);
         }
@@ -125,19 +122,12 @@ impl Peer {
             }
         }
 
-        let state = match &self.role {
-            RoleState::Leading(_) => PeerState::Leading,
-            RoleState::Learning(learner) if learner.observer => PeerState::Observing,
-            RoleState::Learning(_) => PeerState::Following,
-            RoleState::Loading
-            | RoleState::DiskBackoff(_)
-            | RoleState::AwaitingDisk
-            | RoleState::Pausing(_) => {
-                self.keep(from, notification);
-                return;
-            }
-            _ => return,
-        };
+        if matches!(
+            self.role,
+            RoleState::Loading | RoleState::DiskBackoff(_) | RoleState::AwaitingDisk | RoleState::Pausing(_)
+        ) {
+            return self.keep(from, notification);
+        }
 
         // If the leader looks for a leader, it has stopped leading. Its notification may come before its links close.
         if notification.state == PeerState::Looking
@@ -149,13 +139,20 @@ impl Peer {
 
         // Only senders that look for a leader get an answer: two members that have one would answer each other for
         // ever.
-        if notification.state == PeerState::Looking
-            && let Some(vote) = self.settled_vote()
-        {
-            parts
-                .out
-                .emit(Effect::SendVote { to: from, notification: self.answer(notification, vote, state) });
+        if notification.state == PeerState::Looking {
+            self.tell_settled_vote(parts, from);
         }
+    }
+
+    /// Sends the vote of a member that leads or learns.
+    pub(super) fn tell_settled_vote(&self, parts: &mut CtxParts<'_>, to: ServerId) {
+        let (vote, state) = match &self.role {
+            RoleState::Leading(leader) => (leader.vote, PeerState::Leading),
+            RoleState::Learning(learner) if learner.observer => (learner.vote, PeerState::Observing),
+            RoleState::Learning(learner) => (learner.vote, PeerState::Following),
+            _ => return,
+        };
+        parts.out.emit(Effect::SendVote { to, notification: self.answer(to, vote, state) });
     }
 
     /// Repeats this member's vote in a later round, if the one that it has elected still offers itself with the same history.
@@ -197,20 +194,17 @@ impl Peer {
         self.running_action.as_ref().is_some_and(PendingAction::withdraws)
     }
 
-    fn answer(&self, asked: &Notification, mut vote: Vote, state: PeerState) -> Notification {
+    pub(super) fn answer(&self, to: ServerId, mut vote: Vote, state: PeerState) -> Notification {
         // If this member lacks the leader's data, is about to leave or knows of a reconfiguration, the asker must not
         // quarantine its own data because of it.
         let unreliable =
             self.withdraws() || self.serves() != Some(true) || self.member.members().seen.is_some();
 
-        // An answer without a zxid is unreliable too. Release 0.4.0 sends that form beside the flag.
-        if unreliable && is_question(asked) {
-            vote.zxid = Zxid::NONE;
-        } else if !unreliable && vote.zxid == Zxid::NONE {
-            // This member took its vote from such an answer.
+        // This member took its vote from an answer without a zxid, which would make this one unreliable too.
+        if !unreliable && vote.zxid == Zxid::NONE {
             vote.zxid = self.member.journal.applied();
         }
-        VoteFlag::Unreliable.add_if(unreliable, self.notification(vote, state))
+        VoteFlag::Unreliable.add_if(unreliable, self.notification(to, vote, state))
     }
 
     /// Keeps the newest vote of a voter that looks for a leader. Votes of members with a leader may be wrong by the
@@ -314,7 +308,7 @@ impl Peer {
         let leaves =
             self.member.members().seen.as_ref().is_some_and(|seen| !seen.is_voter(self.member.my_id()));
 
-        let notification = self.notification(vote, state);
+        let notification = self.notification(to, vote, state);
         // A member that follows or leads adds no report, because its history still grows.
         let notification =
             if self.serves().is_some() { notification } else { self.report_for(to).add_to(notification) };
@@ -325,7 +319,7 @@ impl Peer {
         parts.out.emit(Effect::SendVote { to, notification });
     }
 
-    fn notification(&self, vote: Vote, state: PeerState) -> Notification {
+    fn notification(&self, to: ServerId, vote: Vote, state: PeerState) -> Notification {
         let notification = Notification {
             state,
             leader: vote.leader,
@@ -335,6 +329,10 @@ impl Peer {
             version: 2,
             config: Some(self.members_for_vote(vote.leader)),
         };
+        let notification = self
+            .summary_for(to)
+            .iter()
+            .fold(notification, |notification, summary| summary.add_to(notification));
         let notification = VoteFlag::WantsSecret.add_if(self.member.wants_first_secret(), notification);
 
         // A sender with an empty history may have lost its disk, so the flag warns that its vote does not show what

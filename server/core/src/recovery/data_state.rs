@@ -69,7 +69,9 @@ pub(crate) struct DataState {
     /// See [`Self::bound_acknowledgements`].
     acknowledged_at_most: Option<LogPosition>,
     /// See [`Self::require_epoch_above`].
-    epoch_floor: Option<Epoch>,
+    decided_floor: Option<Epoch>,
+    /// See [`Self::raise_epoch_floor`].
+    heard_floor: Epoch,
     quarantined: QuarantinedData,
     fence: Option<Arc<str>>,
     suspected_divergence: Option<SuspectedDivergence>,
@@ -140,28 +142,34 @@ impl DataState {
         self.acknowledged_at_most = Some(self.acknowledged_at_most.map_or(bound, |known| known.min(bound)));
     }
 
-    /// Makes the member ask for an epoch above `floor`, as a leader and in FOLLOWERINFO. The first floor stays, so that the
+    /// Records a [decision](zk_jute::history::Branch): the member asks for a branch and for an epoch above `floor`, as a leader and in
+    /// FOLLOWERINFO. The first floor stays, so that the
     /// attempts of one recovery do not raise it again and again.
     ///
     /// The floor is no accepted epoch. A Java leader that serves without this member holds no new election for it, so the member
     /// could never join if it had promised that epoch.
     pub(crate) fn require_epoch_above(&mut self, floor: Epoch) {
-        self.epoch_floor.get_or_insert(floor);
+        self.decided_floor.get_or_insert(floor);
     }
 
-    /// As [`Self::require_epoch_above`], for an epoch that another voter has named. It replaces a lower floor.
+    /// Makes the member ask for an epoch above one that another voter has named.
     pub(crate) fn raise_epoch_floor(&mut self, floor: Epoch) {
-        self.epoch_floor = self.epoch_floor.max(Some(floor));
+        self.heard_floor = self.heard_floor.max(floor);
     }
 
     pub(crate) fn epoch_floor(&self) -> Epoch {
-        self.epoch_floor.unwrap_or_default()
+        self.heard_floor.max(self.decided_floor.unwrap_or_default())
+    }
+
+    pub(crate) const fn has_decision(&self) -> bool {
+        self.decided_floor.is_some()
     }
 
     /// The member has entered an epoch. It acknowledges new transactions now, so its bound no longer holds.
     pub(crate) const fn epoch_entered(&mut self) {
         self.acknowledged_at_most = None;
-        self.epoch_floor = None;
+        self.decided_floor = None;
+        self.heard_floor = Epoch::ZERO;
     }
 
     /// The rule of a member that may have acknowledged more than it has, until it has heard enough voters.
@@ -173,6 +181,10 @@ impl DataState {
     /// True if the member has neither files nor a record of what it has acknowledged.
     pub(crate) const fn is_blank(&self) -> bool {
         matches!(self.history, HistoryState::Blank)
+    }
+
+    pub(crate) const fn awaits_resync(&self) -> bool {
+        matches!(self.history, HistoryState::AwaitsResync(_))
     }
 
     /// The position that a member without files requires by its own hard state. A bound from a leader says nothing about the lost

@@ -44,16 +44,12 @@ pub(crate) struct HistoryReport {
     /// removes a commit. So if the log of the receiver ends earlier, its files have gone back to an older
     /// state, as after a restore.
     pub match_zxid: Zxid,
-    /// See [`zk_jute::epochs::EpochTable::began_by_ms`].
-    pub began_by_ms: Option<i64>,
-    /// The history began with an empty tree exactly at `began_by_ms`, and the sender knows of a commit in it.
-    pub began_empty: bool,
 }
 
 impl HistoryReport {
     /// A report that says nothing but its kind and its position. Every log reaches the `match_zxid` zero.
     pub(crate) const fn of(kind: HistoryKind, last_acked: LogPosition) -> Self {
-        Self { kind, last_acked, match_zxid: Zxid::ZERO, began_by_ms: None, began_empty: false }
+        Self { kind, last_acked, match_zxid: Zxid::ZERO }
     }
 
     /// A sender that does not know how much it has counts as one with data. Otherwise empty members could begin a new ensemble
@@ -62,13 +58,11 @@ impl HistoryReport {
         self.kind == HistoryKind::Unknown || self.last_acked.1 > Zxid::ZERO
     }
 
-    /// Puts the comment `#history KIND EPOCH ZXID MATCH_ZXID [BEGAN_BY_MS [empty]]` before the configuration. A notification without a
+    /// Puts the comment `#history KIND EPOCH ZXID MATCH_ZXID` before the configuration. A notification without a
     /// configuration gets no report.
     pub(crate) fn add_to(self, mut notification: Notification) -> Notification {
         let (word, (epoch, zxid)) = (KINDS[self.kind as usize].1, self.last_acked);
-        let how = if self.began_empty { " empty" } else { "" };
-        let began_by = self.began_by_ms.map(|began_by_ms| format!(" {began_by_ms}{how}")).unwrap_or_default();
-        let line = format!("{PREFIX}{word} {epoch} {} {}{began_by}\n", zxid.0, self.match_zxid.0);
+        let line = format!("{PREFIX}{word} {epoch} {} {}\n", zxid.0, self.match_zxid.0);
         notification.config = notification.config.map(|text| [line.as_bytes(), &text].concat().into());
         notification
     }
@@ -84,9 +78,7 @@ impl HistoryReport {
         let epoch = Epoch::try_from(non_negative(words.next()?)?).ok()?;
         let zxid = Zxid(non_negative(words.next()?)?);
         let match_zxid = Zxid(non_negative(words.next()?)?);
-        let began_by_ms = words.next().and_then(non_negative);
-        let began_empty = words.next() == Some("empty");
-        Some(Self { kind, last_acked: (epoch, zxid), match_zxid, began_by_ms, began_empty })
+        Some(Self { kind, last_acked: (epoch, zxid), match_zxid })
     }
 
     /// Derives a report from the vote of a Java server. Such a member has no more than the candidate that
@@ -144,16 +136,6 @@ mod tests {
             let told = VoteFlag::Unreliable.add_if(true, report.add_to(vote.clone()));
             assert_eq!(told.config, Some(format!("#unreliable\n#history {word} 2 17 11\nversion=0").into()));
             assert_eq!((HistoryReport::read(&told), HistoryReport::read(&vote)), (Some(report), None));
-
-            let dated = HistoryReport { began_by_ms: Some(900), ..report };
-            let told = dated.add_to(vote.clone());
-            assert_eq!(told.config, Some(format!("#history {word} 2 17 11 900\nversion=0").into()));
-            assert_eq!(HistoryReport::read(&told), Some(dated));
-
-            let exact = HistoryReport { began_empty: true, ..dated };
-            let told = exact.add_to(vote.clone());
-            assert_eq!(told.config, Some(format!("#history {word} 2 17 11 900 empty\nversion=0").into()));
-            assert_eq!(HistoryReport::read(&told), Some(exact));
         }
     }
 }

@@ -6,6 +6,7 @@
 //! |---|---|
 //! | [`data_state`] | How far does this member trust its own data? |
 //! | [`history_report`], [`vote_flag`] | What does a member tell the others about its data, inside a vote? |
+//! | [`history_summary`], [`history_choice`] | Do two members have the same history, and if not, which one counts? |
 //! | [`voter_replies`] | What have the other voters said? This is the only table of their replies. |
 //! | [`voting`] | May this member vote, and for whom? |
 //! | [`vote_wait`] | How do the log and the status explain a wait for other voters? |
@@ -32,7 +33,9 @@
 pub(crate) mod action_checks;
 pub(crate) mod data_state;
 pub(crate) mod divergence;
+pub(crate) mod history_choice;
 pub(crate) mod history_report;
+pub(crate) mod history_summary;
 pub(crate) mod resync;
 #[cfg(test)]
 mod tests;

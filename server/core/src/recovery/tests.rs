@@ -135,7 +135,16 @@ fn decide(case: &Case, quorum: &QuorumVerifier, now_ms: u64) -> Decided {
 
     let settings = VoteSettings { my_id: ME, report_max_age_ms: REPORT_MAX_AGE_MS };
     let now = Instant::default().plus_ms(now_ms);
-    let input = VoteInput { settings, cause, own, admin_override, quorum, observers: &[], now };
+    let input = VoteInput {
+        settings,
+        cause,
+        own,
+        admin_override,
+        quorum,
+        is_list_written: true,
+        observers: &[],
+        now,
+    };
     let decision = decide_vote(&replies, &input);
 
     let (verdict, position) = match decision.step {

@@ -20,6 +20,8 @@ pub(crate) enum VoteFlag {
     WantsSecret,
     /// The sender asks without a plan to give up its data, for example at its first start. So a reconfiguration may count on it.
     KeepsData,
+    /// A member that serves sends this vote unasked. One that serves another history answers it.
+    Probe,
 }
 
 impl VoteFlag {
@@ -30,6 +32,7 @@ impl VoteFlag {
             Self::Leaving => b"#leaving\n",
             Self::WantsSecret => b"#wants-secret\n",
             Self::KeepsData => b"#keeps-data\n",
+            Self::Probe => b"#probe\n",
         }
     }
 

@@ -5,6 +5,7 @@
 
 use zk_jute::{ServerId, Zxid};
 
+use super::history_summary::Summary;
 use super::voter_replies::{AwaitedObserver, listed};
 use super::voting::{UnverifiedCause, VoteDecision, VoteStep};
 
@@ -121,6 +122,12 @@ impl VoteWait {
             UnverifiedCause::HardStateDamaged => {
                 format!("the hard state is corrupt, and the history ends at {last}")
             }
+            UnverifiedCause::NewHere => {
+                format!("this member has files that have never served with these voters, which end at {last}")
+            }
+            UnverifiedCause::Superseded => {
+                "this member has another history than the one that counts".to_owned()
+            }
         };
 
         if let Some(voter) = decision.blocked_by {
@@ -146,6 +153,16 @@ impl VoteWait {
         Some(Self::own(text, attendance))
     }
 
+    /// Adds whose data counts, because `trust` on a superseded member does not choose its own.
+    pub(crate) fn naming_winners(self, winners: &[ServerId]) -> Self {
+        let text = format!(
+            "{}. The ensemble then serves the data of server {}, so check that it has the right volume",
+            self.text,
+            listed(winners)
+        );
+        Self { text, ..self }
+    }
+
     fn for_newer_observer(cause: &str, observer: ServerId, attendance: Attendance) -> Self {
         let text = format!(
             "{cause}, and observer {observer} has writes that no voter has. To keep them, restore the voters from a copy of \
@@ -169,26 +186,69 @@ impl VoteWait {
         Self { text, awaited: Vec::new(), is_own: false }
     }
 
-    /// This member ignores the voters in `earlier`, whose data is of an earlier ensemble. `is_own`: it has no vote of its own either.
-    pub(crate) fn beside_earlier_ensemble(earlier: &[ServerId], is_own: bool) -> Self {
-        let members = format!("server {}", listed(earlier));
-        let remedy = if is_own {
+    /// Only a person can choose between the histories of `rivals`. Those in `gone` have stopped answering.
+    pub(crate) fn for_choice(rivals: &[(ServerId, &Summary)], gone: &[ServerId], me: ServerId) -> Self {
+        let histories: Vec<String> =
+            rivals.iter().map(|(member, summary)| format!("server {member} has {summary}")).collect();
+        let serving = rivals.iter().find(|(member, summary)| summary.is_serving && !gone.contains(member));
+        let is_rival = rivals.iter().any(|(member, _)| *member == me);
+
+        let remedy = if let Some((member, _)) = serving {
             format!(
-                "This member cannot rely on its own data. Start all other voters, and then run `zk-server trust` here, which gives up \
-                 only the data of {members}"
+                "To keep the writes of server {member}, restart it with the server.N lines of this member, and run `zk-server trust` \
+                 there if it then waits. To keep the writes of this member instead, stop it and run `zk-server trust` here"
             )
+        } else if !gone.is_empty() {
+            format!("Start server {}. To give that data up, run `zk-server trust` here", listed(gone))
+        } else if is_rival {
+            "Start all voters, and check that each has the right volume. If the wait goes on, run `zk-server trust` on a member whose \
+             data is to count. The others then keep theirs in a directory kept-*"
+                .to_owned()
         } else {
-            format!(
-                "Start the other voters, and do what `zk-server status` says there. If they are gone for good, stop {members}, move \
-                 version-2 away in its dataDir and its dataLogDir, start it, and do what its status says"
-            )
+            "Do what `zk-server status` says on these servers".to_owned()
         };
         let text = format!(
-            "the data of {members} is from before this ensemble began empty, and would replace all writes since, so that vote does \
-             not count. {remedy}"
+            "the members have different histories, and a vote could lose writes: {}. {remedy}",
+            histories.join("; ")
         );
-        let awaited = if is_own { earlier.to_vec() } else { Vec::new() };
-        Self { text, awaited, is_own }
+        Self::beside_running_members(text)
+    }
+
+    /// This member votes only for the history of `winners`.
+    pub(crate) fn for_winners(winners: &[ServerId]) -> Self {
+        let text = format!(
+            "this member has another history than server {}, whose data counts. Do what `zk-server status` says there. To go on \
+             without that data, stop it and run `zk-server trust` here",
+            listed(winners)
+        );
+        Self::beside_running_members(text)
+    }
+
+    /// The list of members has changed, and a quorum of it is not enough without the `absent` voters.
+    pub(crate) fn for_former_voters(absent: Vec<ServerId>) -> Self {
+        let members = listed(&absent);
+        let text = format!(
+            "the list of members has changed, so this member waits for server {members}, which may have writes that it has got under \
+             the former list. Start or restart server {members} with the new list, and check that all lists are equal. To give those writes up, run `zk-server trust` on {}",
+            Self::EACH
+        );
+        Self { text, awaited: absent, is_own: true }
+    }
+
+    /// The list of members leaves out `member`, which runs, and has a leader or more than the listed voters.
+    pub(crate) fn for_left_out_voter(member: ServerId) -> Self {
+        let text = format!(
+            "the list of members leaves out server {member}, which has run meanwhile and may have later writes. To keep them, restart \
+             this member with its former list. Once it serves, stop all members, and then change the list. To give them up, run \
+             `zk-server trust` on {}",
+            Self::EACH
+        );
+        Self::beside_running_members(text)
+    }
+
+    /// A wait that the start of no member ends.
+    const fn beside_running_members(text: String) -> Self {
+        Self { text, awaited: Vec::new(), is_own: true }
     }
 
     /// A wait for a `running` member, besides the absent voters.

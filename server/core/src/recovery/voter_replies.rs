@@ -10,20 +10,22 @@
 //! | column | what it says | since | read by |
 //! |---|---|---|---|
 //! | [`ReportedHistory`] | where the voter's log ends | this member last served | [`super::voting`] |
-//! | the last report, also of an observer | whether an observer has more than the voters, or a voter is of an earlier ensemble | this member last served | [`super::voting`], and each election |
+//! | the last report, also of an observer | whether an observer has more than the voters | this member last served | [`super::voting`] |
+//! | [`Summary`], of any member | which history it has | this member last served | [`super::history_choice`] |
 //! | [`PolledVote`] | whom the voter follows or votes for | an admin action began its poll | [`super::action_checks`] |
 //! | the last acknowledged position | how much the voter may have acknowledged | this member found its logs damaged | the log repair |
 //! | `Candidate` | whom the voter voted for in a poll | the log repair began, or last asked the voter | the log repair |
 //!
 //! In a *poll*, a member asks all voters before an admin action that gives up data.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use zk_jute::damage::{LogPosition, covers};
 use zk_jute::election::{Notification, PeerState};
 use zk_jute::{Epoch, ServerId, Zxid};
 
 use super::history_report::{HistoryKind, HistoryReport};
+use super::history_summary::Summary;
 use super::vote_flag::VoteFlag;
 use crate::config::QuorumVerifier;
 use crate::mutants::{mutant, mutate};
@@ -33,6 +35,9 @@ use crate::time::Instant;
 /// A new connection between members may begin with an old message, and a second one may be old too if the connection broke in
 /// between.
 pub(crate) const MESSAGES_TO_CONFIRM: u32 = 3;
+
+/// Any server can send a notification, so the summaries of further ones are dropped.
+const SUMMARIES_MAX: usize = 256;
 
 /// Returns true if `notification` asks for the state of the receiver, and is no vote.
 pub(crate) fn is_question(notification: &Notification) -> bool {
@@ -153,6 +158,10 @@ impl Reply {
 #[derive(Debug, Default)]
 pub(crate) struct VoterReplies {
     rows: BTreeMap<ServerId, Reply>,
+    /// The last summary of each member, and when it came.
+    summaries: BTreeMap<ServerId, (Summary, Instant)>,
+    /// The members whose history does not count. They have nothing of the one that does, so their reports read as those of empty members.
+    set_aside: BTreeSet<ServerId>,
 }
 
 impl VoterReplies {
@@ -161,6 +170,48 @@ impl VoterReplies {
             clear_column(*voter, reply);
             !reply.is_empty()
         });
+    }
+}
+
+/// The summaries, for the choice between histories.
+impl VoterReplies {
+    pub(crate) fn record_summary(&mut self, from: ServerId, summary: Summary, now: Instant) {
+        if self.summaries.len() < SUMMARIES_MAX || self.summaries.contains_key(&from) {
+            self.summaries.insert(from, (summary, now));
+        }
+    }
+
+    pub(crate) fn summaries(&self) -> impl Iterator<Item = (ServerId, &Summary)> {
+        self.summaries.iter().map(|(member, (summary, _))| (*member, summary))
+    }
+
+    pub(crate) fn summary_of(&self, member: ServerId) -> Option<&Summary> {
+        self.summaries.get(&member).map(|(summary, _)| summary)
+    }
+
+    pub(crate) fn summary_received_at(&self, member: ServerId) -> Option<Instant> {
+        self.summaries.get(&member).map(|(_, at)| *at)
+    }
+
+    pub(crate) fn forget_summary_of(&mut self, member: ServerId) {
+        self.summaries.remove(&member);
+        self.rows.remove(&member);
+    }
+
+    /// Returns true if that is a change.
+    pub(crate) fn set_aside(&mut self, members: BTreeSet<ServerId>) -> bool {
+        let before = std::mem::replace(&mut self.set_aside, members);
+        before != self.set_aside
+    }
+
+    pub(crate) fn is_set_aside(&self, member: ServerId) -> bool {
+        self.set_aside.contains(&member)
+    }
+
+    /// The report of `member`, as far as it is about the history that counts.
+    fn counted(&self, member: ServerId, report: HistoryReport) -> HistoryReport {
+        let empty = HistoryReport::of(HistoryKind::Restored, LogPosition::default());
+        if self.is_set_aside(member) { empty } else { report }
     }
 }
 
@@ -193,7 +244,8 @@ impl VoterReplies {
     }
 
     pub(crate) fn last_report_of(&self, member: ServerId) -> Option<(HistoryReport, MessageCount)> {
-        self.rows.get(&member)?.last_report
+        let (report, messages) = self.rows.get(&member)?.last_report?;
+        Some((self.counted(member, report), messages))
     }
 
     /// The first of `observers` that may have a commit beyond `highest`. Its report counts at any age, because it may only be
@@ -234,17 +286,26 @@ impl VoterReplies {
     }
 
     pub(crate) fn histories(&self) -> impl Iterator<Item = (ServerId, ReportedHistory)> {
-        self.rows.iter().filter_map(|(voter, reply)| Some((*voter, reply.history?)))
+        self.rows.keys().filter_map(|voter| Some((*voter, self.history_of(*voter)?)))
     }
 
     pub(crate) fn history_of(&self, voter: ServerId) -> Option<ReportedHistory> {
-        self.rows.get(&voter)?.history
+        let history = self.rows.get(&voter)?.history?;
+        Some(ReportedHistory { report: self.counted(voter, history.report), ..history })
     }
 
     /// The highest commit that another voter has seen this member log. No leader removes a commit, so if this member's log ends
     /// earlier, its files have gone back to an older state.
     pub(crate) fn match_zxid(&self) -> Zxid {
-        self.histories().map(|(_, history)| history.report.match_zxid).max().unwrap_or_default()
+        let summarized = self
+            .summaries()
+            .filter(|(member, _)| !self.is_set_aside(*member))
+            .map(|(_, summary)| summary.match_zxid);
+        self.histories()
+            .map(|(_, history)| history.report.match_zxid)
+            .chain(summarized)
+            .max()
+            .unwrap_or_default()
     }
 
     /// The highest position of `own` and of all reports, whatever their age.
@@ -258,16 +319,12 @@ impl VoterReplies {
     }
 
     pub(crate) fn forget_reports(&mut self) {
+        self.summaries.clear();
+        self.set_aside.clear();
         self.clear(|_, reply| {
             reply.history = None;
             reply.last_report = None;
         });
-    }
-
-    pub(crate) fn forget_history_of(&mut self, voter: ServerId) {
-        if let Some(reply) = self.rows.get_mut(&voter) {
-            reply.history = None;
-        }
     }
 
     pub(crate) fn forget_reports_of_former_voters(&mut self, quorum: &QuorumVerifier) {

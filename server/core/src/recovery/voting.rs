@@ -55,9 +55,13 @@ pub(crate) enum UnverifiedCause {
     Restored,
     /// Its log loads, but its hard state is damaged. So it cannot tell whether the log has lost its end.
     HardStateDamaged,
+    /// Its files have never served with the listed voters.
+    NewHere,
+    /// The history of other members counts, and this member has nothing of it.
+    Superseded,
 }
 
-/// What a person, or in one case the member, has decided since it last served. Each value gives up more than the one before.
+/// What a person has decided since the member last served. Each value gives up more than the one before.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub(crate) enum AdminOverride {
     #[default]
@@ -66,9 +70,6 @@ pub(crate) enum AdminOverride {
     Initialized,
     /// `zk-server trust`: an empty member does not wait for absent voters, and their old reports stop counting. For a member with
     /// files, the command marks those as intact, so it needs no decision any more.
-    ///
-    /// A member also sets this itself after [`VoteStep::ResumeWithOwnLog`]. Another voter may have seen it log more, and that
-    /// would otherwise make it [`UnverifiedCause::Restored`] again in the next election.
     Trusted,
     /// `kubectl zk recover` has chosen the data of one survivor: an empty member votes whatever the others report.
     SurvivorChosen,
@@ -101,6 +102,8 @@ pub(crate) struct VoteInput<'a> {
     pub own: LogPosition,
     pub admin_override: AdminOverride,
     pub quorum: &'a QuorumVerifier,
+    /// False if a `reconfig` has made the list of members.
+    pub is_list_written: bool,
     pub observers: &'a [ServerId],
     pub now: Instant,
 }
@@ -117,7 +120,7 @@ pub(crate) struct VoteDecision {
     /// An observer for which the member waits, because it may have commits that no voter has.
     pub awaited_observer: Option<AwaitedObserver>,
     /// The member goes on, although nothing proves that the voters that it has heard have each commit. A disk with more may
-    /// return, so the next leader must [skip epochs](zk_jute::epochs::skip_epochs).
+    /// return, so the next leader must begin a [branch](zk_jute::history::Branch).
     pub may_lose_commits: bool,
 }
 
@@ -160,7 +163,8 @@ pub(crate) enum VoteStep {
 /// have committed without it.
 ///
 /// # The cases
-/// The first row that applies decides. "Allowed" means that the member is empty and has an [`AdminOverride`].
+/// The first row that applies decides. "Allowed" means that the member is empty and has an [`AdminOverride`]. A member whose
+/// history is superseded counts as empty, but never offers that history, so rows 1 to 3 and 7 do not apply to it.
 ///
 /// A voter is "known to have data" if it has reported some. A voter that follows or leads counts too, if this member and the
 /// voters without a leader are a quorum, because they could elect a second leader. Once a person has trusted the member, only
@@ -203,7 +207,7 @@ pub(crate) fn decide_vote(replies: &VoterReplies, input: &VoteInput<'_>) -> Vote
 
 fn awaited_observer(replies: &VoterReplies, input: &VoteInput<'_>) -> Option<AwaitedObserver> {
     let reports = RecentReports::of(replies, &input.settings, input.now);
-    if intact_voters_have_each_commit(&reports, input.quorum) {
+    if intact_voters_have_each_commit(replies, &reports, input) {
         return None;
     }
 
@@ -249,7 +253,12 @@ impl VoteDecision {
 
 impl VoteInput<'_> {
     fn is_allowed(&self) -> bool {
-        self.cause == UnverifiedCause::Empty && self.admin_override != AdminOverride::None
+        self.has_nothing() && self.admin_override != AdminOverride::None
+    }
+
+    /// True if the member has no transaction of the history that counts.
+    const fn has_nothing(&self) -> bool {
+        matches!(self.cause, UnverifiedCause::Empty | UnverifiedCause::Superseded)
     }
 }
 
@@ -292,7 +301,7 @@ fn decide_from_reports(replies: &VoterReplies, input: &VoteInput<'_>) -> VoteDec
     let reports = RecentReports::of(replies, &input.settings, input.now);
     let highest = reports.highest_position(input.own);
     let blocked_by = blocking_voter(&reports, input.own, highest);
-    let has_each_commit = intact_voters_have_each_commit(&reports, input.quorum);
+    let has_each_commit = intact_voters_have_each_commit(replies, &reports, input);
 
     // Row 5. It has the same step as row 4, so their order does not matter.
     let absent = other_voters_except(reports.confirmed().map(|(voter, _)| voter), input);
@@ -319,14 +328,14 @@ fn step_for_present_voters(reports: &RecentReports, input: &VoteInput<'_>, highe
     }
 
     // Row 6. This member knows of data, or it would be in row 2 or 3. But it has no position to demand of a candidate.
-    if input.cause == UnverifiedCause::Empty && highest_zxid == Zxid::ZERO {
+    if input.has_nothing() && highest_zxid == Zxid::ZERO {
         return VoteStep::WaitForVoters;
     }
 
     // Row 7.
     let all_data_is_intact =
         reports.with_data().all(|(_, history)| history.report.kind == HistoryKind::Intact);
-    if input.is_allowed() && all_data_is_intact {
+    if input.cause == UnverifiedCause::Empty && input.is_allowed() && all_data_is_intact {
         return VoteStep::Vote(VotingRule::Own);
     }
 
@@ -342,13 +351,35 @@ fn step_for_present_voters(reports: &RecentReports, input: &VoteInput<'_>, highe
 
 /// Each commit is on a quorum. So if each quorum includes an intact voter that has reported, those voters have all commits. With
 /// five voters, a member needs three such reports, and need not wait for the fifth voter.
-fn intact_voters_have_each_commit(reports: &RecentReports, quorum: &QuorumVerifier) -> bool {
+///
+/// After a person has written a new list, the quorums that matter are those with which the longest history has served. Three voters
+/// grow to five, and two of the three are enough. But an absent voter that is new to that history may have another one.
+fn intact_voters_have_each_commit(
+    replies: &VoterReplies,
+    reports: &RecentReports,
+    input: &VoteInput<'_>,
+) -> bool {
     // A voter that was restored does not count. It calls itself intact once it has resumed with its own log, but it may still
     // lack commits that it had acknowledged.
-    let intact = reports
-        .confirmed()
-        .filter(|(_, history)| history.report.kind == HistoryKind::Intact && !history.was_restored);
-    quorum.meets_every_quorum(intact.map(|(voter, _)| voter))
+    let is_intact =
+        |history: &ReportedHistory| history.report.kind == HistoryKind::Intact && !history.was_restored;
+    let intact: Vec<ServerId> =
+        reports.confirmed().filter(|(_, history)| is_intact(history)).map(|(voter, _)| voter).collect();
+    let meet_listed_quorums = input.quorum.meets_every_quorum(intact.iter().copied());
+
+    let longest =
+        intact.iter().filter_map(|voter| replies.summary_of(*voter)).max_by_key(|summary| summary.position);
+    let former =
+        longest.filter(|_| input.is_list_written).map_or(&[][..], |summary| &summary.record.voter_sets);
+    if former.is_empty() {
+        return meet_listed_quorums;
+    }
+
+    let absent = other_voters_except(reports.confirmed().map(|(voter, _)| voter), input);
+    let are_absent_known = absent.iter().all(|voter| former.iter().any(|it| it.voters.contains_key(voter)));
+    mutate!(mutant!("new_voters_wait_for_a_new_quorum") => are_absent_known = false);
+    former.iter().all(|voters| voters.meets_every_quorum(&intact))
+        && (meet_listed_quorums || are_absent_known)
 }
 
 fn other_voters_except(heard: impl Iterator<Item = ServerId>, input: &VoteInput<'_>) -> Vec<ServerId> {

@@ -46,6 +46,11 @@ impl DataTree {
         })
     }
 
+    /// True if a client has ever created a znode below the root.
+    pub(crate) fn has_had_znodes(&self) -> bool {
+        self.node(ROOT).is_some_and(|root| root.stat().pzxid > 0)
+    }
+
     pub fn outline(&self) -> TreeOutline {
         let mut others: BTreeMap<&str, usize> = BTreeMap::new();
         let ephemerals = self.ephemerals().flat_map(|(_, paths)| paths).map(|path| &**path);

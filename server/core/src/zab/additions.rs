@@ -9,6 +9,7 @@
 use std::marker::PhantomData;
 
 use zk_jute::epochs::{EpochTable, HistoryPoint};
+use zk_jute::history::HistoryRecord;
 use zk_jute::quorum::QuorumPacket;
 use zk_jute::records::Id;
 use zk_jute::{ServerId, Zxid};
@@ -54,6 +55,8 @@ pub(super) const PROVEN: FlagAddition = FlagAddition("tree-proven");
 pub(super) const TAKES_LEASES: FlagAddition = FlagAddition("pieces");
 /// FOLLOWERINFO: the learner takes a DIFF that is larger than its memory. DIFF: this one may be.
 pub(super) const LONG_DIFF: FlagAddition = FlagAddition("long-diff");
+/// FOLLOWERINFO: the learner goes on although others may have more, so a new leader begins a branch.
+pub(super) const DECIDED: FlagAddition = FlagAddition("decided");
 /// FOLLOWERINFO: the learner has parked connections, which a snapshot would close.
 pub(super) const PARKS: FlagAddition = FlagAddition("holds");
 /// ACKEPOCH: the learner has lost its data, and may have acknowledged more than the leader has. It counts in the quorum that
@@ -108,7 +111,7 @@ pub(super) const LEADERS_KEYRING: KeyringAddition = KeyringAddition("keyring");
 /// FOLLOWERINFO: the learner has never had a leader's history, so it has not got its keyring as a member.
 pub(super) const KEYRING_OF_NEWCOMER: FlagAddition = FlagAddition("keyring-newcomer");
 
-// These travel in groups, which the functions below write and read: a `SecretReport`, the table of epochs, the match zxids, and a
+// These travel in groups, which the functions below write and read: a `SecretReport`, the table of epochs, the match zxids, a `HistoryRecord`, and a
 // `TreeReport`.
 const LEARNERS_KEYRING: KeyringAddition = KeyringAddition("keyring-own");
 const KEYRING_READY: NumberAddition<u64> = NumberAddition::named("keyring-ready");
@@ -116,6 +119,7 @@ const EPOCH_END: NumberAddition<Zxid> = NumberAddition::named("epoch-end");
 const EPOCH_TIME: NumberAddition<u64> = NumberAddition::named("epoch-time");
 const MATCH_ZXID_OF: NumberAddition<u64> = NumberAddition::named("floor-of");
 const MATCH_ZXID: NumberAddition<Zxid> = NumberAddition::named("floor");
+const HISTORY: NumberAddition<u64> = NumberAddition::named("history");
 const TREE_ZXID: NumberAddition<Zxid> = NumberAddition::named("tree-zxid");
 const TREE_DIGEST: NumberAddition<u64> = NumberAddition::named("tree-digest");
 const TREE_REST: NumberAddition<u64> = NumberAddition::named("tree-rest");
@@ -176,6 +180,15 @@ pub(super) fn read_epochs(packet: &QuorumPacket) -> EpochTable {
     let rows = EPOCH_END.all(packet).zip(EPOCH_TIME.all(packet));
     rows.map(|(zxid, time)| HistoryPoint { zxid, began_ms: (time != 0).then_some(time.cast_signed()) })
         .collect()
+}
+
+/// Adds the record of the sender's history to NEWLEADER.
+pub(super) fn add_history(packet: QuorumPacket, record: &HistoryRecord) -> QuorumPacket {
+    record.to_numbers().into_iter().fold(packet, |packet, number| HISTORY.add(packet, number.cast_unsigned()))
+}
+
+pub(super) fn read_history(packet: &QuorumPacket) -> Option<HistoryRecord> {
+    HistoryRecord::from_numbers(&mut HISTORY.all(packet).map(u64::cast_signed))
 }
 
 /// Adds the match zxid of each voter, which is a commit that the leader has seen it log. One PING in each tick has them. A voter

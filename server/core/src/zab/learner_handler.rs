@@ -93,6 +93,8 @@ pub(crate) struct LearnerHandler {
     pub(super) takes_leases: bool,
     /// The learner keeps the connections of its clients open during an election, and a SNAP would close them.
     pub(super) parks_connections: bool,
+    /// It goes on although others may have more, so the leader begins a branch.
+    pub(super) has_decision: bool,
     /// The learner checks each digest of a DIFF before it logs the transaction.
     pub(super) compares: bool,
     /// Each PING renews it. `None` for a server without a keyring.
@@ -174,6 +176,7 @@ impl LearnerHandler {
             heartbeat_link: None,
             takes_leases: false,
             parks_connections: false,
+            has_decision: false,
             compares: false,
             secret: None,
             leaders_tree: None,

@@ -19,6 +19,7 @@ use zk_jute::txn::LoggedTxn;
 use zk_jute::{Epoch, OpCode, ServerId, SessionId, Zxid};
 
 use super::additions::OUTVOTED;
+use super::additions::add_history;
 use super::handler_links::take_heartbeat;
 use super::heartbeat::of_round;
 use super::learner_handler::{HandlerState, LearnerHandler};
@@ -278,6 +279,7 @@ impl ObserverMaster {
 
             let new_leader =
                 with_data(PacketType::NewLeader, Zxid::new(self.epoch, 0), ctx.member.applied_text());
+            let new_leader = add_history(new_leader, ctx.member.lineage_tracker.record());
             let new_leader = TreeReport::add_some(new_leader, ctx.member.confirmed_report());
             // Unlike a leader, an observer master reads no logs. An observer that lacks more than is in memory gets a snapshot.
             let (from_logs, log_end) = (Vec::new(), None);

@@ -30,6 +30,7 @@ impl Standalone {
         ctx.member.data_state.clear_suspicion(compared_at);
 
         let primary = Primary::new(ctx, last);
+        ctx.serve_history_alone();
         ctx.lead_secret([]);
         let takes_clients = true;
         ctx.start_serving(last.epoch(), takes_clients);

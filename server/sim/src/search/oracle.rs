@@ -23,6 +23,8 @@ pub(super) struct HostView {
     pub list: List,
     pub is_running: bool,
     pub is_cut_off: bool,
+    /// The hosts that have run at some time since it has started.
+    pub company: HostSet,
     /// The writes in its tree.
     pub served: Writes,
     pub names_command: bool,
@@ -179,7 +181,8 @@ impl Ledger {
 
             // A host that has lost both its disk and its list begins an ensemble of its own, and so does a standalone copy.
             let is_apart = is_foreign || group.list == List::STANDALONE;
-            if is_apart && listed.is_empty() && !holders.is_empty() && !self.has_consent(group) {
+            let is_unlisted = !holders.is_empty() && (holders & group.list.members()).is_empty();
+            if is_apart && is_unlisted && !self.has_consent(group) {
                 continue;
             }
 
@@ -190,7 +193,7 @@ impl Ledger {
 
             if holders.is_empty() || is_left_out || self.has_consent(group) {
                 self.has_decision |= !holders.is_empty();
-            } else if is_foreign && has_served_together(hosts, group) {
+            } else if is_foreign && served != 0 && has_served_together(hosts, group) {
                 self.owed = 0;
             } else if self.is_split || self.unobservable(hosts, group, reachable).is_some() {
                 self.is_split = true;
@@ -272,6 +275,17 @@ impl Ledger {
             return false;
         }
 
+        // A list can give up the writes of hosts that are gone. But one that has run meanwhile may have acknowledged more since.
+        let may_have_gone_on = |host: i64| {
+            let HostView { company, directory, .. } = hosts.of(host);
+            let is_left_out =
+                |former: List| !former.meets_every_quorum(list.voters()) && former != List::STANDALONE;
+            directory.served_with.is_some_and(is_left_out) && !list.voters().has_all(*company)
+        };
+        if running.iter().any(may_have_gone_on) {
+            return false;
+        }
+
         // All members run, and they have no data but the ensemble's.
         if running.has_all(list.members()) && writes & !self.own == 0 {
             return hosts.have_one_history(running, self.own);
@@ -294,13 +308,16 @@ impl Ledger {
     }
 }
 
-/// True if a quorum of `group` is as it was when it last served: on these hosts, with these disks, and under this list.
+/// True if a quorum of `group` has last served together, on these hosts and with these disks.
 fn has_served_together(hosts: &Views<'_>, group: Group) -> bool {
-    let is_unchanged = |member: i64| {
+    let former_list = |member: i64| {
         let directory = &hosts.of(member).directory;
-        directory.fate != Fate::Copied && directory.served_with.is_some_and(|list| list.voters().has(member))
+        directory.served_with.filter(|_| directory.fate != Fate::Copied)
     };
-    group.list.is_quorum(group.members.filter(is_unchanged))
+    group.members.iter().filter_map(former_list).any(|former| {
+        let together = (group.members & former.voters()).filter(|member| former_list(member) == Some(former));
+        former.is_quorum(together) && group.list.is_quorum(together)
+    })
 }
 
 fn named(writes: Writes) -> String {

@@ -83,6 +83,8 @@ pub(super) struct Site<'a> {
     stored: Stored,
     foreign: &'a ForeignDirectories,
     cut: HostSet,
+    /// For each host, see [`HostView::company`].
+    company: [HostSet; HOSTS_MAX],
 }
 
 impl<'a> Site<'a> {
@@ -97,7 +99,7 @@ impl<'a> Site<'a> {
 
         let mut stored = stored.clone();
         stored.hosts.iter_mut().for_each(|host| host.directory = host.directory.duplicate());
-        Self { world, stored, foreign, cut: HostSet::NONE }
+        Self { world, stored, foreign, cut: HostSet::NONE, company: Default::default() }
     }
 
     /// Stops all servers.
@@ -141,6 +143,10 @@ impl<'a> Site<'a> {
             self.groups().into_iter().for_each(|group| _ = self.visit(group, None));
         } else if step == Step::Write || self.stored.is_busy {
             self.write();
+            // Whether one side of a split could know of the other's write depends on this moment.
+            if self.world.leaders().len() > 1 {
+                self.judge()?;
+            }
         }
         self.remember_directories();
         self.world.oracles.violation().cloned().map_or(Ok(()), Err)
@@ -213,7 +219,11 @@ impl<'a> Site<'a> {
             let node = self.world.node_mut(id);
             (node.disk, node.written) = (disk, Some(written));
             self.world.boot(id);
+            self.company[id as usize - 1] = HostSet::NONE;
         }
+
+        let running = self.running();
+        self.company.iter_mut().for_each(|company| *company = *company | running);
     }
 
     fn stop(&mut self, hosts: HostSet) {
@@ -265,7 +275,11 @@ impl<'a> Site<'a> {
     /// Whether the member serves, its role, and why it waits.
     fn status_of(&self, host: i64) -> (bool, Role, Option<Arc<str>>) {
         let status = self.world.peer_status(host).unwrap_or_default();
-        (status.serving, status.role, status.waits.or(status.unusable))
+        (
+            status.serving,
+            status.role,
+            status.waits.or(status.unusable.map(|problem| problem.to_string().into())),
+        )
     }
 
     /// The status of a running server or the last words of another, if they name a command.
@@ -297,6 +311,7 @@ impl<'a> Site<'a> {
             HostView {
                 list: host.list,
                 is_running: self.world.node(id).is_up(),
+                company: self.company[id as usize - 1],
                 is_cut_off: self.cut.has(id),
                 served: self.served_by(id),
                 names_command: self.advice_of(id).is_some(),
@@ -379,7 +394,9 @@ impl<'a> Site<'a> {
             hosts: self.hosts(),
             running: self.running(),
             cut: self.cut,
-            advised: self.hosts().filter(|host| self.advice_of(host).is_some()),
+            advised: self
+                .hosts()
+                .filter(|host| self.advice_of(host).is_some_and(|text| !text.contains(STOP_FIRST))),
             takes_writes: !self.stored.is_busy && !self.world.leaders().is_empty(),
             lists: self.stored.hosts.iter().map(|host| host.list).collect(),
             versions: self.stored.hosts.iter().map(|host| host.past.len()).collect(),
@@ -425,5 +442,7 @@ impl<'a> Site<'a> {
     }
 }
 
+/// Other steps stop that member, and the status then names the command alone.
+const STOP_FIRST: &str = "stop it and run";
 const TRUST: &str = "`zk-server trust`";
 const INITIALIZE: &str = "`zk-server initialize`";

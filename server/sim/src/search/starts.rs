@@ -6,8 +6,12 @@ use super::list::{Line, List};
 use super::oracle::Ledger;
 use super::site::{ForeignDirectories, Site, Stored};
 use super::step::{Foreign, Source, Step};
+use crate::clock::{MS, Nanos};
 
 const HOME: &str = "production";
+
+/// The foreign histories are younger than that of the ensemble, as staging usually is.
+const FOREIGN_BEGIN: Nanos = 600_000 * MS;
 
 /// A state with which stories begin.
 pub(super) struct Start {
@@ -62,7 +66,7 @@ impl Maker {
 }
 
 pub(super) fn make_all() -> (Vec<Start>, ForeignDirectories) {
-    let mut maker = Maker { last: Stored::new(HOME, &[], Ledger::default(), 0) };
+    let mut maker = Maker { last: Stored::new(HOME, &[], Ledger::default(), FOREIGN_BEGIN) };
     let mut foreign = ForeignDirectories::new();
     for kind in Foreign::ALL {
         for host in HostSet::up_to(HOSTS_MAX as i64).iter() {
@@ -72,7 +76,7 @@ pub(super) fn make_all() -> (Vec<Start>, ForeignDirectories) {
         }
     }
 
-    let after_foreign = maker.last.clone();
+    let after_foreign = Stored::new(HOME, &[], maker.last.ledger.for_other_hosts(), 0);
     let start = |name, lists: &[List], steps: &[Step], running, is_busy| {
         let stored = Maker { last: after_foreign.clone() }.make(HOME, lists, steps);
         Start { name, stored: stored.with_busy_clients(is_busy), running }
@@ -88,6 +92,10 @@ pub(super) fn make_all() -> (Vec<Start>, ForeignDirectories) {
     let grown = [Step::Run(one), write, write, Step::Run(none), Step::List { host: 1, list: voters }];
     let emptied = Step::Give { host: 2, source: Source::Nothing, is_copy: false };
     let trusted = [Step::Run(three), write, Step::Run(none), emptied, Step::Run(two), Step::Obey(2), write];
+    let relisted = |before, after: HostSet| {
+        let lists = after.iter().map(|host| Step::List { host, list: List::of_voters(after) });
+        used(before).into_iter().chain([Step::Run(none)]).chain(lists).collect::<Vec<Step>>()
+    };
 
     let starts = vec![
         start("three", &[voters; 3], &used(three), three, true),
@@ -99,6 +107,8 @@ pub(super) fn make_all() -> (Vec<Start>, ForeignDirectories) {
         start("observer-and-spare", &with_spare, &used(four), four, true),
         start("two-observers", &[two_sites; 5], &used(five), five - two, true),
         start("five", &[List::of_voters(five); 5], &used(five), five, true),
+        start("five-shrunk", &[List::of_voters(five); 5], &relisted(five, three), none, true),
+        start("host-replaced", &[voters; 4], &relisted(three, two | HostSet::of(4)), none, true),
     ];
     (starts, foreign)
 }

@@ -131,7 +131,8 @@ impl Choices {
         }
 
         // A rollout gives the same list to one host after the other.
-        let cost = if self.known_lists.contains(&list) { 1 } else { DISTURBANCE + list.new_roles(present) };
+        let cost =
+            if self.known_lists.contains(&list) { 1 } else { DISTURBANCE * (1 + list.new_roles(present)) };
         Some((Step::List { host, list }, cost))
     }
 

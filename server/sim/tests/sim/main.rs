@@ -8,4 +8,5 @@ mod patterns;
 mod scenarios;
 #[cfg(feature = "mutants")]
 mod scenarios_mutants;
+mod search;
 mod sweep;

@@ -79,8 +79,12 @@ const PAIRS: &[(&str, &str, &str)] = &[
     ),
     ("absent_voter_ignored", "emptied_member_waits_for_the_third", "line 14"),
     ("absent_observer_ignored", "emptied_voters_wait_for_an_absent_observer", "line 15"),
-    ("emptied_member_elects_the_earlier_ensemble", "emptied_member_ignores_an_earlier_ensemble", "line 29"),
+    ("histories_have_no_names", "emptied_member_ignores_an_earlier_ensemble", "line 29"),
     ("empty_members_vote_at_once", "new_ensemble_waits_for_all_voters", "expect-no-leader"),
+    ("unknown_counts_as_contained", "unproven_history_is_kept", "1 has no copy of it"),
+    ("yield_to_the_previous_leader", "misled_member_enters_a_new_epoch", "Durability"),
+    ("yield_outlives_its_cause", "misled_member_counts_once_it_serves", "2 act refused"),
+    ("probe_outlives_its_role", "interrupted_resync_proves_its_data_anew", "expect-never 1 serving"),
     ("forced_vote_takes_the_next_epoch", "returning_member_undoes_no_write_after_trust", "3 lacks /since"),
     ("late_voters_epoch_forgotten", "late_voter_with_skipped_epochs_costs_one_election", "3 is looking"),
     ("newer_member_keeps_its_vote", "newer_member_yields_to_a_serving_quorum", "3 lacks /since"),
@@ -194,11 +198,15 @@ fn every_mutant_breaks_the_scenarios_of_its_fault() {
 }
 
 #[test]
-fn every_mutant_has_a_scenario_or_a_seed() {
+fn every_mutant_has_a_scenario_a_seed_or_a_story() {
     for (mutant, fault) in mutants::ALL
         .iter()
         .filter(|(name, _)| crate::mutants::CAUGHT_BY.iter().all(|(caught, _)| caught != name))
     {
-        assert!(PAIRS.iter().any(|(paired, ..)| paired == mutant), "no scenario for {mutant}: {fault}");
+        let has_story = crate::search::CAUGHT_BY.iter().any(|(caught, ..)| caught == mutant);
+        assert!(
+            has_story || PAIRS.iter().any(|(paired, ..)| paired == mutant),
+            "no scenario for {mutant}: {fault}"
+        );
     }
 }

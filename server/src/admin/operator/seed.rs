@@ -10,15 +10,14 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tracing::info;
 use zk_core::admin_actions::{AdminAction, UploadedSnapshot};
-use zk_jute::Zxid;
 use zk_jute::epochs::skip_epochs;
+use zk_jute::{Epoch, Zxid};
+use zk_store::{FileDisk, highest_retained_epoch};
 
 use super::refusal::{Authorized, OperatorRefusal};
 use crate::admin::admin_actions::Caller;
 use crate::admin::transfer::receive;
-
-/// Epochs that are left to each earlier restore that the caller knows of, however little time has passed since.
-const EPOCHS_OF_A_RESTORE: i64 = 10;
+use crate::disk::store_config::store_config;
 
 #[derive(Deserialize)]
 pub(super) struct Arguments {
@@ -29,11 +28,12 @@ pub(super) struct Arguments {
     earlier_restores: u16,
 }
 
-/// The zxid at which an ensemble begins with a snapshot of `zxid`, at the Unix time `wall_ms`.
-fn first_zxid(zxid: Zxid, wall_ms: i64, earlier_restores: u16) -> Zxid {
+/// The zxid at which an ensemble begins with a snapshot of `zxid`. Each earlier restore of that snapshot has skipped epochs too, and
+/// its clients may have seen those. The data that this restore replaces has the epoch `replaced`.
+fn first_zxid(zxid: Zxid, earlier_restores: u16, replaced: Epoch) -> Zxid {
     let zxid = zxid.max(Zxid::ZERO);
-    let skipped = Zxid::new(skip_epochs(zxid.epoch(), wall_ms), zxid.counter());
-    Zxid(skipped.0.saturating_add((i64::from(earlier_restores) * EPOCHS_OF_A_RESTORE) << 32))
+    let epoch = (0..=earlier_restores).fold(zxid.epoch(), |epoch, _| skip_epochs(epoch));
+    Zxid::new(epoch.max(skip_epochs(replaced)), zxid.counter())
 }
 
 pub(super) async fn install(
@@ -52,7 +52,8 @@ pub(super) async fn install(
     let mut tree_snapshot = receive(&admin, &caller, body).await.map_err(OperatorRefusal::invalid)?;
     let (zxid, nodes) = (tree_snapshot.last_processed(), tree_snapshot.node_count());
     info!(%zxid, nodes, keep_sessions, caller = %caller.address(), "beginning with a snapshot");
-    tree_snapshot.advance_to(first_zxid(zxid, crate::clock::wall_ms(), earlier_restores));
+    let replaced = highest_retained_epoch(&FileDisk, &store_config(&admin.config.storage));
+    tree_snapshot.advance_to(first_zxid(zxid, earlier_restores, replaced));
     let restore = AdminAction::Restore {
         tree_snapshot: UploadedSnapshot(Arc::new(tree_snapshot)),
         keep_sessions,
@@ -69,13 +70,9 @@ mod tests {
     /// Fault: two restores of one backup began at the same epoch, and the second refused the clients of the first.
     #[test]
     fn a_later_restore_begins_at_a_later_epoch_that_empty_members_believe() {
-        let epoch = |seconds: i64, earlier| {
-            first_zxid(Zxid(5 << 32), seconds.saturating_mul(1000), earlier).epoch().get()
-        };
-        let now = 1_800_000_000;
-        assert!(epoch(now + 120, 0) >= epoch(now, 0) + 4);
-        assert!(epoch(now, 1) >= epoch(now, 0) + 4);
-        assert_eq!(epoch(0, 0), 1005);
-        assert!(epoch(i64::MAX, u16::MAX) < 1 << 24);
+        let epoch = |earlier| first_zxid(Zxid(5 << 32), earlier, Epoch::ZERO).epoch().get();
+        assert_eq!([epoch(0), epoch(1)], [1005, 2005]);
+        assert_eq!(first_zxid(Zxid(5 << 32), 1, Epoch::new(70_000)).epoch().get(), 71_000);
+        assert!(epoch(u16::MAX) < 1 << 21);
     }
 }

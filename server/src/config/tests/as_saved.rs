@@ -57,7 +57,7 @@ fn a_comment_in_latin_1_is_harmless_and_a_value_is_refused_with_its_line() {
     assert!(errors[0].contains("jaas.conf:3: has a byte"), "{errors:?}");
 }
 
-/// 0.4.0 derives passwords from each of these files. With any other secret, this member would end the sessions of its clients.
+/// The last release derives passwords from each of these files. With any other secret, this member would end the sessions of its clients.
 #[test]
 fn a_session_secret_is_that_of_the_release_or_is_refused() {
     let files = Files::new();

@@ -26,12 +26,12 @@ const LISTED_MAX: usize = 64;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Replacement {
     /// The file `identities` has come with the others.
-    WithRecords,
+    Whole,
     /// That file has stayed, and its newest snapshot is back under the same name. A backup since that snapshot has the same list,
     /// so it may have overwritten the records too.
-    PerhapsWithRecords,
+    PerhapsWhole,
     /// That file has stayed.
-    WithoutRecords,
+    HistoryOnly,
 }
 
 #[derive(PartialEq, Eq, Debug)]
@@ -71,12 +71,12 @@ pub(crate) fn replacement<D: Disk>(disk: &D, layout: &Layout) -> Result<Option<R
     }
 
     if disk.identity(&path) != Some(recorded.own) {
-        return Ok(Some(Replacement::WithRecords));
+        return Ok(Some(Replacement::Whole));
     }
     if snapshots.iter().any(|snapshot| snapshot.zxid == recorded.newest_snapshot) {
-        return Ok(Some(Replacement::PerhapsWithRecords));
+        return Ok(Some(Replacement::PerhapsWhole));
     }
-    Ok(Some(Replacement::WithoutRecords))
+    Ok(Some(Replacement::HistoryOnly))
 }
 
 impl<D: Disk> Store<D> {

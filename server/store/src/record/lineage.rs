@@ -24,20 +24,32 @@
 //!
 //! A *trailer* follows: the sum of 1 for [`Lineage::has_other_voters`] and 2 for [`Lineage::is_detached`], and a CRC-32 of the whole
 //! file up to there. A file without an intact trailer reads as 0.
+//!
+//! The file ends with the numbers of the [`HistoryRecord`], and another CRC-32 of all before it. A power cut can tear the
+//! file, so each change of the record also replaces `lineage-copy`, which has the same format. A history without a record has no
+//! name, and takes that of its next leader.
+
+use std::collections::BTreeSet;
 
 use zk_jute::epochs::{Fingerprint, HistoryPoint, Lineage};
+use zk_jute::history::HistoryRecord;
 use zk_jute::{Reader, ServerId, Zxid};
 
 use crate::config::StoreConfig;
 use crate::disk::{Disk, DiskFile};
 use crate::error::StoreError;
 use crate::files;
-use crate::names::{LINEAGE, Layout, STAGED_LINEAGE};
+use crate::names::{LINEAGE, LINEAGE_COPY, Layout, STAGED_LINEAGE};
 use crate::store::Store;
 
 const UNKNOWN_TIME: i64 = i64::MIN;
 
 fn encode(lineage: &Lineage) -> Vec<u8> {
+    let record = lineage.record.to_numbers().into_iter().flat_map(i64::to_be_bytes);
+    with_checksum(&encode_with_flags(lineage).into_iter().chain(record).collect::<Vec<u8>>())
+}
+
+fn encode_with_flags(lineage: &Lineage) -> Vec<u8> {
     let flags = i64::from(lineage.has_other_voters) + 2 * i64::from(lineage.is_detached);
     with_checksum(&[&encode_tables(lineage)[..], &flags.to_be_bytes()].concat())
 }
@@ -78,12 +90,19 @@ fn decode(bytes: &[u8]) -> Option<Lineage> {
     // Encoding it again checks the counts and the checksum. The file is overwritten in place, so the end of a longer one may
     // follow.
     let tables = Lineage { epochs, match_zxids, snapshots, ..Lineage::default() };
-    let with_flag = [
-        Lineage { has_other_voters: true, ..tables.clone() },
-        Lineage { is_detached: true, ..tables.clone() },
-    ];
-    let flagged = with_flag.into_iter().find(|lineage| bytes.starts_with(&encode(lineage)));
-    flagged.or_else(|| bytes.starts_with(&encode_tables(&tables)).then_some(tables))
+    if !bytes.starts_with(&encode_tables(&tables)) {
+        return None;
+    }
+
+    let (_checksum, flags, _checksum_with_flags) = (next(), next().unwrap_or(0), next());
+    let flagged = Lineage { has_other_voters: flags & 1 != 0, is_detached: flags & 2 != 0, ..tables.clone() };
+    if !bytes.starts_with(&encode_with_flags(&flagged)) {
+        return Some(tables);
+    }
+
+    let record = HistoryRecord::from_numbers(&mut std::iter::from_fn(next)).unwrap_or_default();
+    let whole = Lineage { record, ..flagged.clone() };
+    Some(if bytes.starts_with(&encode(&whole)) { whole } else { flagged })
 }
 
 /// Reads the lineage. It is empty if the file is missing or damaged.
@@ -92,8 +111,24 @@ pub fn read_lineage<D: Disk>(disk: &D, cfg: &StoreConfig) -> Lineage {
 }
 
 pub(crate) fn read<D: Disk>(disk: &D, layout: &Layout) -> Lineage {
-    let bytes = files::read_small_bytes(disk, &layout.in_snap_dir(LINEAGE)).ok().flatten();
-    bytes.and_then(|bytes| decode(&bytes)).unwrap_or_default()
+    let read_file = |name| files::read_small_bytes(disk, &layout.in_snap_dir(name)).ok().flatten();
+    read_file(LINEAGE).map(|bytes| decode_or_repair(&bytes, || read_file(LINEAGE_COPY))).unwrap_or_default()
+}
+
+/// Takes the record from the copy if `bytes` have lost it.
+///
+/// Release 0.5.0 knows no record, and leaves the copy behind. If it has installed another history, it has begun a new file, which
+/// ends with the trailer. If it has served with other voters, the table of match zxids shows that.
+fn decode_or_repair(bytes: &[u8], read_copy: impl FnOnce() -> Option<Vec<u8>>) -> Lineage {
+    let lineage = decode(bytes).unwrap_or_default();
+    if bytes.starts_with(&encode(&lineage)) || bytes == encode_with_flags(&lineage) {
+        return lineage;
+    }
+
+    let record = read_copy().and_then(|copy| decode(&copy)).unwrap_or_default().record;
+    let voters: BTreeSet<&ServerId> = record.voter_sets.iter().flat_map(|set| set.voters.keys()).collect();
+    let has_same_voters = lineage.match_zxids.is_empty() || lineage.match_zxids.keys().eq(voters);
+    if has_same_voters { Lineage { record, ..lineage } } else { lineage }
 }
 
 impl<D: Disk> Store<D> {
@@ -102,6 +137,28 @@ impl<D: Disk> Store<D> {
         let path = self.layout.in_snap_dir(LINEAGE);
         let file = files::open_to_change(&self.disk, &path).or_else(|_| self.disk.create(&path));
         let _ = file.and_then(|mut file| file.write_at(0, &self.encode_lineage(lineage)));
+    }
+
+    /// Stores a lineage with a new record: replaces the copy, overwrites the file, and syncs it.
+    ///
+    /// # Errors
+    /// As [`Store::sync`].
+    pub fn record_lineage_durably(&mut self, lineage: &Lineage) -> Result<(), StoreError> {
+        let copied = self.replace_copy(&self.encode_lineage(lineage));
+        self.fail_on_error(copied)?;
+
+        self.record_lineage(lineage);
+        let synced = self.sync_lineage().and_then(|()| files::sync_dir(&self.disk, &self.layout.snap_dir));
+        self.fail_on_error(synced)
+    }
+
+    /// A full disk must not keep a member from its epoch, so it goes on without a copy then.
+    fn replace_copy(&self, bytes: &[u8]) -> Result<(), StoreError> {
+        let path = self.layout.in_snap_dir(LINEAGE_COPY);
+        match files::replace(&self.disk, &path, |tmp| files::write_whole(&self.disk, tmp, bytes)) {
+            Err(StoreError::NoSpace { .. }) => self.remove_markers(&[LINEAGE_COPY]),
+            replaced => replaced,
+        }
     }
 
     /// Lets the files of a member serve without its other voters, as a person asks with `zk-server trust`. Returns false if they
@@ -146,7 +203,7 @@ impl<D: Disk> Store<D> {
     /// Replaces the lineage of the old history. The staged file stays, so that a start can repeat this after a crash.
     pub(crate) fn install_staged_lineage(&mut self) -> Result<(), StoreError> {
         // The removal is durable before the new tables are written, so a failed write leaves no tables of the old history.
-        self.remove_markers(&[LINEAGE])?;
+        self.remove_markers(&[LINEAGE_COPY, LINEAGE])?;
 
         let staged = files::read_small_bytes(&self.disk, &self.layout.in_snap_dir(STAGED_LINEAGE));
         if let Some(lineage) = staged.ok().flatten().and_then(|bytes| decode(&bytes)) {
@@ -167,7 +224,33 @@ impl<D: Disk> Store<D> {
 
 #[cfg(test)]
 mod tests {
+    use zk_jute::history::VoterSet;
+
     use super::*;
+
+    #[test]
+    fn the_copy_gives_a_torn_file_its_record() {
+        let with_voters = |ids: [i64; 2], zxid| Lineage {
+            match_zxids: ids.map(|id| (ServerId(id), Zxid(zxid))).into(),
+            record: HistoryRecord {
+                voter_sets: vec![VoterSet::majority_of(ids.map(ServerId))],
+                ..Default::default()
+            },
+            ..Lineage::default()
+        };
+        let (earlier, later) = (with_voters([1, 2], 4), with_voters([1, 2], 9));
+        let (old, new) = (encode(&earlier), encode(&later));
+        let record_in = |bytes: &[u8]| decode_or_repair(bytes, || Some(old.clone())).record;
+
+        for written in 0..new.len() {
+            assert_eq!(record_in(&[&new[..written], &old[written..]].concat()), later.record, "{written}");
+        }
+
+        // Release 0.5.0 has begun a new file, or has overwritten this one while it served with other voters.
+        assert_eq!(record_in(&encode_with_flags(&later)), HistoryRecord::default());
+        let others = encode_with_flags(&with_voters([1, 3], 9));
+        assert_eq!(record_in(&[&others[..], &old[others.len()..]].concat()), HistoryRecord::default());
+    }
 
     #[test]
     fn the_format_stays_and_no_flipped_bit_passes() {
@@ -179,6 +262,10 @@ mod tests {
             snapshots,
             has_other_voters: true,
             is_detached: false,
+            record: HistoryRecord {
+                voter_sets: vec![VoterSet::majority_of([ServerId(2)])],
+                ..Default::default()
+            },
         };
         let detached = Lineage { has_other_voters: false, is_detached: true, ..lineage.clone() };
         assert_eq!(decode(&encode(&detached)), Some(detached));
@@ -188,17 +275,16 @@ mod tests {
         assert_eq!(bytes[..96], numbers.map(i64::to_be_bytes).concat());
         assert_eq!(decode(&[&bytes[..], b"the end of a longer one"].concat()), Some(lineage.clone()));
 
-        let tables_len = encode_tables(&lineage).len();
-        let without_trailer = Lineage { has_other_voters: false, ..lineage };
+        let (tables_len, flags_len) = (encode_tables(&lineage).len(), encode_with_flags(&lineage).len());
+        let without_record = Lineage { record: HistoryRecord::default(), ..lineage };
+        let without_trailer = Lineage { has_other_voters: false, ..without_record.clone() };
+        assert_eq!(decode(&bytes[..flags_len]).as_ref(), Some(&without_record));
         assert_eq!(decode(&bytes[..tables_len]).as_ref(), Some(&without_trailer));
         for bit in 0..8 * bytes.len() {
             let mut damaged = bytes.clone();
             damaged[bit / 8] ^= 1 << (bit % 8);
-            assert_eq!(
-                decode(&damaged).as_ref(),
-                (bit / 8 >= tables_len).then_some(&without_trailer),
-                "{bit}"
-            );
+            let intact_part = if bit / 8 >= flags_len { &without_record } else { &without_trailer };
+            assert_eq!(decode(&damaged).as_ref(), (bit / 8 >= tables_len).then_some(intact_part), "{bit}");
         }
     }
 }

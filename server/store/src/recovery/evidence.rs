@@ -58,7 +58,7 @@ impl<D: Disk> Store<D> {
             is_same_boot: false,
             has_resync: files::exists(disk, &layout.data_root.join(RESYNC))?,
             has_voters: self.cfg.asks_voters,
-            is_replaced: replacement.is_some_and(|replacement| replacement != Replacement::WithRecords),
+            is_replaced: replacement.is_some_and(|replacement| replacement != Replacement::Whole),
             has_old_logs: false,
         };
 
@@ -87,10 +87,10 @@ impl<D: Disk> Store<D> {
         evidence.is_replaced &= !found.is_copied;
         // Such a hard state usually shows by being in a new file. But `cp *` overwrites the existing file with an earlier content.
         found.is_copied |= match replacement {
-            Some(Replacement::WithRecords) => true,
+            Some(Replacement::Whole) => true,
             // A member that has stopped changes its hard state only after its next start, which renews the list.
-            Some(Replacement::PerhapsWithRecords) => found.hard_state.stage != HardStateStage::Stopped,
-            Some(Replacement::WithoutRecords) | None => false,
+            Some(Replacement::PerhapsWhole) => found.hard_state.stage != HardStateStage::Stopped,
+            Some(Replacement::HistoryOnly) | None => false,
         };
 
         evidence.has_old_logs = log_volume::is_from_before_a_reset(disk, layout, &found.hard_state);

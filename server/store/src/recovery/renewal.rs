@@ -10,7 +10,7 @@ use crate::disk::Disk;
 use crate::error::StoreError;
 use crate::files;
 use crate::log::chain::WalkResult;
-use crate::names::{CURRENT_EPOCH, LINEAGE};
+use crate::names::{CURRENT_EPOCH, LINEAGE, LINEAGE_COPY};
 use crate::record::hard_state::{HardState, HardStateStage};
 use crate::record::hard_state_files::LatestHardState;
 use crate::repair::Repair;
@@ -42,7 +42,7 @@ impl<D: Disk> Store<D> {
         });
         let may_be_another_history = is_doubted || (record.is_none() && self.cfg.force_sync);
         if may_be_another_history {
-            self.remove_markers(&[LINEAGE])?;
+            self.remove_markers(&[LINEAGE_COPY, LINEAGE])?;
             hard_state.diverged = false;
             hard_state.cut = false;
         }

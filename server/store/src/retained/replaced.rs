@@ -3,13 +3,16 @@
 //! The member stays configured with the id of that restore, so the marker file `restore-id` records that it has made room. The
 //! marker is written last, and each step before it can be repeated, so a crash only makes the next start go on.
 
-use super::list::classify;
+use zk_jute::Epoch;
+
+use super::list::{classify, list_retained};
 use super::relocate;
 use crate::config::StoreConfig;
 use crate::disk::Disk;
 use crate::error::StoreError;
 use crate::files;
-use crate::names::{Layout, MY_ID, REPLACED, RESTORE_ID};
+use crate::names::{CURRENT_EPOCH, Layout, MY_ID, REPLACED, RESTORE_ID};
+use crate::record::epoch_file::read_epoch;
 
 /// Leaves the directories as those of a new member, once for each `id`. Returns the name of the retained data, if there was any.
 /// With `keeps_my_id`, the file `myid` stays.
@@ -49,4 +52,14 @@ pub fn make_room_for_restore<D: Disk>(
 
     files::write_small(disk, &marker, id)?;
     Ok(had_data.then_some(name))
+}
+
+/// The highest epoch of the retained data. Clients may have seen its zxids, and refuse a server that is behind them.
+pub fn highest_retained_epoch<D: Disk>(disk: &D, cfg: &StoreConfig) -> Epoch {
+    // Retained files may be damaged, and an empty member believes no leader with such an epoch.
+    const IMPLAUSIBLE: Epoch = Epoch::new(1 << 24);
+
+    let directories = list_retained(disk, cfg).unwrap_or_default().into_iter().flat_map(|data| data.paths);
+    let epochs = directories.filter_map(|directory| read_epoch(disk, directory.join(CURRENT_EPOCH)).ok());
+    epochs.map(|file| file.or_zero()).filter(|epoch| *epoch < IMPLAUSIBLE).max().unwrap_or_default()
 }

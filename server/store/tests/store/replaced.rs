@@ -4,7 +4,7 @@ use std::path::Path;
 
 use zk_jute::{Epoch, Zxid};
 use zk_store::mem_disk::Survival;
-use zk_store::{Disk, MemDisk, Store, StoreConfig, make_room_for_restore};
+use zk_store::{Disk, MemDisk, Store, StoreConfig, highest_retained_epoch, make_room_for_restore};
 
 use crate::common::*;
 
@@ -43,6 +43,7 @@ fn a_later_start_keeps_the_restored_data_and_the_next_restore_retains_it() {
     assert_eq!(make_room("first").as_deref(), Some("replaced-first"));
     drop(serve(&disk, false, 7));
     assert_eq!(make_room("first"), None);
+    assert_eq!(highest_retained_epoch(&disk, &cfg(false)), Epoch::new(3));
     assert_eq!(recovered_with(&disk, cfg(false)).1.last_logged, zxid(7, 4));
 
     assert_eq!(make_room("second").as_deref(), Some("replaced-second"));

@@ -14,11 +14,9 @@ use zk_jute::{SessionId, Zxid};
 
 use super::Leader;
 use super::rounds::{Barrier, DeferredAnswer};
-use crate::effect::ClientMessage;
 use crate::input::LinkId;
 use crate::mutants::{mutant, mutate};
 use crate::session::encode_revalidate_reply;
-use crate::zab::clients::Clients;
 use crate::zab::member::Ctx;
 use crate::zab::packets::{bare, with_data};
 
@@ -103,7 +101,10 @@ impl Leader {
                 ctx.member.clients.settle_sync(session, after);
                 ctx.member.clients.answer_session_in_turn(session, ctx.member.journal.applied(), ctx.out);
             }
-            DeferredAnswer::ExpiredHere(conn) => Clients::tell(conn, ClientMessage::SessionInvalid, ctx.out),
+            DeferredAnswer::ExpiredHere(session) => {
+                let is_valid = false;
+                ctx.member.clients.reattached(session, is_valid, ctx.out);
+            }
             DeferredAnswer::SyncAt(link) => self.send_to(ctx, link, bare(PacketType::Sync, Zxid::ZERO)),
             DeferredAnswer::ExpiredAt(link, session) => {
                 // The zxid of a REVALIDATE names a transaction that the learner must apply first. -1 names none, as upstream.

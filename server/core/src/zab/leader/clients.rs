@@ -103,14 +103,17 @@ impl Leader {
         timeout_ms: i32,
     ) -> RoleResult {
         let Some(primary) = &mut self.primary else { return Ok(()) };
-        if !primary.revalidate(session, timeout_ms, ctx.member.my_id(), ctx) {
+        let is_open = primary.revalidate(session, timeout_ms, ctx.member.my_id(), ctx);
+
+        // Either answer can outlast this role, and the next one must then know of the handshake.
+        let pending = PendingSession { conn, timeout_ms, since: ctx.now.mono };
+        ctx.member.clients.reattaching(session, pending, ctx.out);
+        if !is_open {
             // The answer waits until the close is committed, because the client then expects that its ephemeral nodes are gone.
-            self.answer_expired(ctx, session, DeferredAnswer::ExpiredHere(conn));
+            self.answer_expired(ctx, session, DeferredAnswer::ExpiredHere(session));
             return Ok(());
         }
 
-        let pending = PendingSession { conn, timeout_ms, since: ctx.now.mono };
-        ctx.member.clients.reattaching(session, pending, ctx.out);
         match self.log_resumption(ctx, session)? {
             Some(zxid) => ctx.member.clients.reattach_at(session, zxid),
             None => {

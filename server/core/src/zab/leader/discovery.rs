@@ -91,6 +91,9 @@ impl Leader {
         self.phase_deadline = Self::after_init_limit(ctx);
         // A configuration that still has version 0 may get one now, to be newer than those of joining members (ZOOKEEPER-1783).
         self.give_first_version(ctx);
+        let is_decided =
+            ctx.member.data_state.has_decision() || self.introduced().any(|handler| handler.has_decision);
+        ctx.lead_history(is_decided);
         ctx.member.io.submit(PersistOp::WriteCurrentEpoch(self.epoch), ctx.out);
     }
 

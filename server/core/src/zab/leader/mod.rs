@@ -393,7 +393,7 @@ impl Leader {
     }
 
     /// The link of a member, if it is connected.
-    fn link_of(&self, sid: ServerId) -> Option<LinkId> {
+    pub(crate) fn link_of(&self, sid: ServerId) -> Option<LinkId> {
         self.handler_of(sid).map(|handler| handler.link)
     }
 

@@ -18,7 +18,7 @@ use crate::plausible;
 use crate::recovery::tree_comparison::TreeReport;
 use crate::session::{decode_ping, decode_revalidate};
 use crate::zab::additions::{
-    COMPARES, FITS_UNTIL, LONG_DIFF, PARKS, REQUIRES_MORE, TAKES_LEASES, WANTS_TO_LEAD,
+    COMPARES, DECIDED, FITS_UNTIL, LONG_DIFF, PARKS, REQUIRES_MORE, TAKES_LEASES, WANTS_TO_LEAD,
 };
 use crate::zab::handler_links::take_heartbeat;
 use crate::zab::learner_handler::{EpochAgreement, HandlerState, LearnerHandler, LongDiff};
@@ -160,6 +160,7 @@ impl Leader {
             handler.takes_leases = TAKES_LEASES.is_set(packet);
             handler.parks_connections = PARKS.is_set(packet);
             handler.secret = ctx.heard_of_secret(packet);
+            handler.has_decision = is_follower && DECIDED.is_set(packet);
             handler.accepted_epoch = accepted;
             handler.state = HandlerState::Introduced;
         }

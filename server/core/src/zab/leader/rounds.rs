@@ -12,7 +12,7 @@ use std::collections::VecDeque;
 
 use zk_jute::{SessionId, Zxid};
 
-use crate::input::{ConnId, LinkId};
+use crate::input::LinkId;
 use crate::time::Instant;
 
 /// The rounds of PINGs. Their numbers begin with 1.
@@ -98,7 +98,7 @@ impl PingRounds {
 pub(super) enum DeferredAnswer {
     SyncHere(SessionId),
     SyncAt(LinkId),
-    ExpiredHere(ConnId),
+    ExpiredHere(SessionId),
     ExpiredAt(LinkId, SessionId),
     /// A client has resumed its session at a learner. Unlike ZooKeeper, this leader logs a transaction for that, whose commit
     /// proves that it still leads. So the answer waits for no round. It tells the learner that transaction's zxid.

@@ -21,7 +21,7 @@ use super::{Leader, LeaderPhase};
 use crate::input::LinkId;
 use crate::mutants::{mutant, mutate};
 use crate::recovery::tree_comparison::TreeReport;
-use crate::zab::additions::{OUTVOTED, PROPOSED, PROVEN};
+use crate::zab::additions::{OUTVOTED, PROPOSED, PROVEN, add_history};
 use crate::zab::learner_handler::{HandlerState, LearnerHandler};
 use crate::zab::member::{Ctx, RoleResult};
 use crate::zab::packets::{bare, with_data};
@@ -99,6 +99,7 @@ impl Leader {
     /// NEWLEADER for a history that ends at `end`. It names the configuration, this leader's tree, and the proof of that tree.
     fn new_leader_packet(&self, ctx: &Ctx<'_>, end: Zxid) -> QuorumPacket {
         let packet = with_data(PacketType::NewLeader, self.new_leader_zxid(), self.configuration(ctx));
+        let packet = add_history(packet, ctx.member.lineage_tracker.record());
         let packet = TreeReport::add_some(packet, self.tree_report(ctx, end));
 
         // A learner that installs a snapshot without PROVEN records that its tree is only

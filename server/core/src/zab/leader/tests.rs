@@ -30,6 +30,7 @@ struct Harness {
 fn config(voters: i64) -> PeerConfig {
     let servers: String = (1..=voters).map(|id| format!("server.{id}=h{id}:2888:3888\n")).collect();
     PeerConfig {
+        ensemble_ids: Vec::new(),
         my_id: ServerId(voters),
         membership: Some(Configurations::only(Membership::parse(&servers).expect("valid"))),
         tick_ms: 200,

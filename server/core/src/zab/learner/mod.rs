@@ -39,7 +39,7 @@ use zk_jute::{Epoch, ServerId, SessionId, Writer, Zxid};
 
 use self::comparison::LearnerComparison;
 use self::heartbeat_link::HeartbeatConnection;
-use super::additions::{COMPARES, LOGS_RESUMPTIONS, LONG_DIFF, PARKS, REQUIRES_MORE, TAKES_LEASES};
+use super::additions::{COMPARES, DECIDED, LOGS_RESUMPTIONS, LONG_DIFF, PARKS, REQUIRES_MORE, TAKES_LEASES};
 use super::heartbeat::Heartbeat;
 use super::io_stream::IoKind;
 use super::learner_handler::LearnerHandler;
@@ -369,6 +369,8 @@ impl Learner {
         packet = LONG_DIFF.add_if(packet, true);
         // It prefers a DIFF, because a snapshot would close its parked connections.
         packet = PARKS.add_if(packet, ctx.member.clients.parked.is_some());
+        packet =
+            DECIDED.add_if(packet, self.epoch_floor > Epoch::ZERO && ctx.member.data_state.has_decision());
         packet = COMPARES.add_if(packet, ctx.member.compares_trees());
 
         self.send(ctx, packet);

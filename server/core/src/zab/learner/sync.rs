@@ -19,6 +19,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use zk_jute::history::HistoryRecord;
 use zk_jute::quorum::{PacketType, QuorumPacket};
 use zk_jute::txn::LoggedTxn;
 use zk_jute::{Reader, Zxid};
@@ -31,7 +32,7 @@ use crate::effect::{HistoryToKeep, Observation, PersistOp, SyncMode};
 use crate::mutants::{mutant, mutate};
 use crate::recovery::data_state::Refutation;
 use crate::tree::DataTree;
-use crate::zab::additions::{LOG_END, LONG_DIFF, OUTVOTED, PROPOSED, read_epochs};
+use crate::zab::additions::{LOG_END, LONG_DIFF, OUTVOTED, PROPOSED, read_epochs, read_history};
 use crate::zab::member::{Ctx, MemberState, RoleEnd, RoleResult, expired_by};
 use crate::zab::own_history::{OutlinedHistory, OwnHistory, is_before};
 use crate::zab::packets::bare;
@@ -225,7 +226,11 @@ impl Learner {
 
     /// Enters the leader's epoch on disk. After a SNAP, the same operation installs the snapshot and the transactions after it.
     fn persist_epoch(&mut self, ctx: &mut Ctx<'_>, new_leader: &QuorumPacket) -> RoleResult {
+        let record = self.leaders_record(ctx.member, new_leader);
+        ctx.member.set_history_record(record);
+
         let Some((snapshot, own)) = self.tree_snapshot.take().zip(self.replaced.take()) else {
+            ctx.store_history_record();
             ctx.member.io.submit(PersistOp::WriteCurrentEpoch(self.epoch), ctx.out);
             return Ok(());
         };
@@ -256,6 +261,17 @@ impl Learner {
             ctx.member.io.submit(PersistOp::WriteCurrentEpoch(self.epoch), ctx.out);
         }
         Ok(())
+    }
+
+    /// A Java leader sends no record. Its DIFF continues the history of this member, but its snapshot may be of any.
+    fn leaders_record(&self, member: &MemberState, new_leader: &QuorumPacket) -> HistoryRecord {
+        read_history(new_leader).unwrap_or_else(|| {
+            let own = member.lineage_tracker.record();
+            let mut record =
+                if self.tree_snapshot.is_none() { own.clone() } else { HistoryRecord::default() };
+            record.add_voters(self.agreed.as_ref().unwrap_or(&member.members().committed).voter_set());
+            record
+        })
     }
 
     /// Tells the store how the data that a resync has quarantined relates to the leader's history. If the leader lacks one of its

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use zk_jute::Zxid;
 
 use super::{Ctx, LongTxn, MemberState};
-use crate::config::{Configurations, Membership, QuorumVerifier};
+use crate::config::{Configurations, Membership};
 use crate::effect::{Effect, Observation, PersistOp, Sink};
 use crate::mutants::{mutant, mutate};
 use crate::time::Now;
@@ -50,13 +50,16 @@ impl MemberState {
         let seen = self.members.seen.take().filter(|seen| seen.version > committed.version);
         out.emit(Effect::Observe(Observation::Configured { members: Arc::clone(&committed) }));
         self.set_members(Configurations { committed, seen }, out);
+        if self.members.committed.is_from_reconfig() {
+            self.record_reconfigured_voters();
+        }
     }
 
     /// The only code that changes the configurations. The code that does the I/O gets the new addresses before anything is sent
     /// to new members.
     pub(crate) fn set_members(&mut self, members: Configurations, out: &mut dyn Sink) {
-        self.quorum = QuorumVerifier::of(&members);
         self.members = members;
+        self.renew_quorum();
         // The member limits the data by the smallest memory that a voter has reported. A former voter must not count for that.
         self.memory.keep_voters(&self.quorum);
         out.emit(Effect::Members(self.members.clone()));

@@ -54,7 +54,9 @@ impl Ctx<'_> {
             IoKind::Members(members) => member.configured(Arc::clone(members), self.out),
             // These change nothing here. Some take effect when the disk is read next, such as `GiveUp` and `Trust`.
             IoKind::Load
-            | IoKind::Marker(Marker::GiveUp { .. } | Marker::Trust { .. } | Marker::Lineage(_))
+            | IoKind::Marker(
+                Marker::GiveUp { .. } | Marker::Trust { .. } | Marker::Lineage(_) | Marker::DurableLineage(_),
+            )
             | IoKind::Keep
             | IoKind::RepairLog
             | IoKind::Truncate
@@ -122,10 +124,15 @@ impl Ctx<'_> {
         // `known_committed` ends with the durable log, and `journal.committed()` does not.
         let committed = self.member.known_committed().max(self.member.journal.committed());
         let epochs = self.member.journal.epochs().at(committed);
+        let marker = if self.member.lineage_tracker.has_unwritten_record() {
+            Marker::DurableLineage
+        } else {
+            Marker::Lineage
+        };
         if let Some(lineage) =
             self.member.lineage_tracker.take_due(epochs, self.now.mono, self.member.config.tick_ms)
         {
-            self.member.io.submit(PersistOp::Marker(Marker::Lineage(lineage)), self.out);
+            self.member.io.submit(PersistOp::Marker(marker(lineage)), self.out);
         }
     }
 
@@ -135,7 +142,8 @@ impl Ctx<'_> {
         member.epochs.accepted = loaded.accepted;
         member.epochs.current = loaded.current;
         member.data_state.loaded(&mut loaded);
-        member.lineage_tracker.loaded(&loaded.lineage);
+        member.lineage_tracker.loaded(&loaded.lineage, member.members.committed.voter_set());
+        member.renew_quorum();
         member.resync =
             Resync::found(loaded.resync.take(), member.data_state.no_history(), member.resync.take());
         // If the log has transactions that no snapshot has, the member writes one when it serves, as upstream does at a start.

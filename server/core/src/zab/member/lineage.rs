@@ -1,7 +1,8 @@
 //! What this member writes to the file `lineage`.
 //!
-//! The file has three things that the logs and snapshots cannot show:
+//! The file has four things that the logs and snapshots cannot show:
 //!
+//! - The name of the history, and the voters with which it has served: see [`super::history`].
 //! - The table of epochs says whether the history contains a transaction, also one from before the snapshot
 //!   with which a load begins.
 //! - No crash puts a voter below its match zxid, so one with less was restored to an older state. A restore
@@ -13,6 +14,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use zk_jute::epochs::{EpochTable, Fingerprint, Lineage};
+use zk_jute::history::{HistoryRecord, Place, VoterSet};
 use zk_jute::{ServerId, Zxid};
 
 use crate::config::QuorumVerifier;
@@ -30,6 +32,7 @@ pub(crate) struct LineageTracker {
     has_other_voters: bool,
     /// See [`Lineage::is_detached`].
     is_detached: bool,
+    record: HistoryRecord,
     snapshots: BTreeMap<Zxid, Fingerprint>,
     /// See [`Self::record_changed_snapshot`].
     wrong_before: Zxid,
@@ -40,7 +43,18 @@ pub(crate) struct LineageTracker {
 }
 
 impl LineageTracker {
-    pub(super) fn loaded(&mut self, lineage: &Lineage) {
+    /// `listed` are the voters with which the member has started.
+    pub(super) fn loaded(&mut self, lineage: &Lineage, listed: VoterSet) {
+        self.record = lineage.record.clone();
+        if lineage.is_detached {
+            (self.record.voter_sets, self.record.place) = (Vec::new(), Place::default());
+        } else if self.record.voter_sets.is_empty() && !lineage.match_zxids.is_empty() {
+            // A file without a record still has the ids of the last voters, but not their weights.
+            let voters = lineage.match_zxids.keys();
+            let is_same = voters.clone().eq(listed.voters.keys());
+            self.record.add_voters(if is_same { listed } else { VoterSet::majority_of(voters.copied()) });
+        }
+
         self.match_zxids = lineage.match_zxids.clone();
         self.has_other_voters = lineage.has_other_voters;
         self.is_detached = lineage.is_detached;
@@ -89,22 +103,60 @@ impl LineageTracker {
             snapshots,
             has_other_voters: self.has_other_voters,
             is_detached: self.is_detached,
+            record: self.record.clone(),
         }
     }
 
     /// Takes the match zxids that a leader names. A voter that it does not name keeps its earlier one, or gets zero. A member
-    /// that is no voter in `quorum` has none. So the file also says with which voters this member has last served.
+    /// that is no voter in `quorum` has none.
     pub(super) fn record_match_zxids(
         &mut self,
         match_zxids: impl IntoIterator<Item = (ServerId, Zxid)>,
         quorum: &QuorumVerifier,
-        me: ServerId,
     ) {
         self.match_zxids.extend(match_zxids);
         let known = |voter| self.match_zxids.get(&voter).copied().unwrap_or(Zxid::ZERO);
         self.match_zxids = quorum.voters().into_iter().map(|voter| (voter, known(voter))).collect();
-        self.has_other_voters = self.match_zxids.keys().any(|voter| *voter != me);
+    }
+
+    pub(crate) const fn record(&self) -> &HistoryRecord {
+        &self.record
+    }
+
+    /// The member `me` has this record from a leader, or as a leader.
+    pub(super) fn set_record(&mut self, record: HistoryRecord, me: ServerId) {
+        self.has_other_voters =
+            record.voter_sets.iter().flat_map(|it| it.voters.keys()).any(|voter| *voter != me);
         self.is_detached = false;
+        self.record = record;
+    }
+
+    /// Takes the name from the record of a member with the same history, and the voters too if it knows none.
+    pub(crate) fn take_name(&mut self, other: &HistoryRecord) {
+        (self.record.branches, self.record.is_pending) = (other.branches.clone(), other.is_pending);
+        if self.record.voter_sets.is_empty() {
+            self.record.voter_sets.clone_from(&other.voter_sets);
+        }
+    }
+
+    /// A standalone server begins a branch, which serves at once.
+    pub(super) fn branch_alone(&mut self, id: u64, last: Zxid) {
+        self.record.branch(id, last);
+        self.record.serves();
+    }
+
+    /// Returns the content of the file with the present record, unless the file has that. The tables stay as they are, because the
+    /// member does not know between two roles how much of its log is committed.
+    pub(super) fn take_changed_record(&mut self) -> Option<Arc<Lineage>> {
+        if !self.has_unwritten_record() {
+            return None;
+        }
+        self.written = Arc::new(self.lineage(self.written.epochs.clone()));
+        Some(Arc::clone(&self.written))
+    }
+
+    pub(super) fn has_unwritten_record(&self) -> bool {
+        self.record != self.written.record
     }
 
     pub(crate) const fn is_detached(&self) -> bool {
@@ -113,11 +165,6 @@ impl LineageTracker {
 
     pub(crate) const fn has_other_voters(&self) -> bool {
         self.has_other_voters
-    }
-
-    /// True if this member has last served with a voter that `quorum` lacks.
-    pub(crate) fn has_voter_outside(&self, quorum: &QuorumVerifier) -> bool {
-        self.match_zxids.keys().any(|voter| !quorum.is_voter(*voter))
     }
 
     /// Returns the match zxid of `voter`, or zero. It is capped at `own_log_end`, so that a voter which has all that this member
@@ -164,7 +211,7 @@ impl LineageTracker {
         let lineage = self.lineage(epochs);
         let is_urgent = last_epoch_began(&lineage) != last_epoch_began(&self.written)
             || lineage.snapshots != self.written.snapshots
-            || lineage.has_other_voters != self.written.has_other_voters;
+            || self.has_unwritten_record();
         let is_due = is_urgent || self.next_write <= now;
         if !is_due || lineage == *self.written {
             return None;

@@ -14,6 +14,7 @@ mod configuration;
 mod disk_lag;
 mod durable;
 mod extensions;
+mod history;
 mod lineage;
 mod load_state;
 mod local_sessions;
@@ -100,9 +101,11 @@ pub(crate) struct Epochs {
 #[derive(Debug)]
 pub(crate) struct MemberState {
     pub config: PeerConfig,
-    /// Only [`Self::set_members`] changes this and `quorum`.
+    /// Only [`Self::set_members`] changes this, and only [`Self::renew_quorum`] the next.
     members: Configurations,
     quorum: QuorumVerifier,
+    /// See [`Self::waive_former_voters`].
+    waives_former_voters: bool,
     pub shared: Arc<Shared>,
     pub journal: Journal,
     epochs: Epochs,
@@ -155,7 +158,7 @@ pub(crate) struct MemberState {
     load: LoadState,
     last_link: u64,
     extended: ExtensionSupport,
-    /// This member learns from a Java server or a server of 0.4.0, which knows only Java's passwords.
+    /// This member learns from a Java server, which knows only Java's passwords.
     leader_lacks_keyring: bool,
     first_secret_votes: FirstSecretVotes,
 }
@@ -185,6 +188,7 @@ impl MemberState {
         Self {
             quorum: QuorumVerifier::of(&members),
             members,
+            waives_former_voters: false,
             journal: Journal::new(WindowLimit {
                 txns: config.commit_log_count,
                 weight: config.memory.window,
@@ -268,14 +272,13 @@ impl MemberState {
         self.data_state.become_intact();
     }
 
-    /// Whether these files have last served standalone as a copy, and the list of members now has other voters.
-    pub(crate) fn is_detached_copy_among_voters(&self) -> bool {
-        let is_other = |id| id != self.config.my_id;
-        self.lineage_tracker.is_detached() && self.quorum.voters().into_iter().any(is_other)
+    /// The last commit that `voter` is known to have logged. If its log ends earlier, it learns from this that it has lost data.
+    pub(crate) fn match_zxid_of(&self, voter: ServerId) -> Zxid {
+        self.lineage_tracker.match_zxid_of(voter, self.journal.durable())
     }
 
     pub(crate) fn record_match_zxids(&mut self, match_zxids: impl IntoIterator<Item = (ServerId, Zxid)>) {
-        self.lineage_tracker.record_match_zxids(match_zxids, &self.quorum, self.config.my_id);
+        self.lineage_tracker.record_match_zxids(match_zxids, &self.quorum);
     }
 
     /// Forgets an expiry beyond the end of the log. A role calls it when it begins, because a truncation may have removed one.
@@ -454,11 +457,7 @@ impl Ctx<'_> {
         self.member.load.unapplied = None;
         self.member.attempts_without_quorum = 0;
 
-        // The other voters now have data too, so a restart must not take these files for a detached copy any more.
-        if self.member.is_detached_copy_among_voters() {
-            self.member.record_match_zxids([]);
-            self.record_lineage();
-        }
+        self.history_serves();
 
         self.end_parking(epoch, takes_clients);
         self.begin_local_sessions();

@@ -67,6 +67,7 @@ pub(crate) struct World {
 
 fn config(id: i64, membership: Option<Configurations>, rules: Rules) -> PeerConfig {
     PeerConfig {
+        ensemble_ids: Vec::new(),
         my_id: ServerId(id),
         membership,
         tick_ms: 200,
