@@ -5,7 +5,8 @@
 //! - A member whose history prevails counts no vote for a rival, and takes the rivals for empty members.
 //! - A member whose history loses votes as a recovering voter, and gets a snapshot. It keeps its files if they have data.
 //! - If the choice is open, no member votes, until a person runs `trust` on one. They still join a quorum that serves.
-//! - A leader looks for rivals among the voters that do not follow it, and ends its role for one that prevails or serves too.
+//! - Members that serve probe the voters that may not know of their leader. A leader ends its role for a rival that prevails or
+//!   serves too.
 
 use std::collections::BTreeSet;
 
@@ -40,7 +41,7 @@ impl Peer {
 
         let is_serving = self.serves() == Some(true);
         let record = member.lineage_tracker.record().clone();
-        // The disk of one member may have been cloned for another.
+        // The disk of one member may have been cloned for a new one, which must not count as a second holder of that history.
         let has_voted = record.voter_sets.last().is_none_or(|last| last.voters.contains_key(&member.my_id()));
         let is_undoubted = self.doubt_of_files().is_none() && !self.vote_recovery.has_resumed;
         let rows = member.journal.epochs().rows();

@@ -8,6 +8,7 @@
 //! | `OneHistory` | Members of one ensemble that can reach each other do not go on serving two histories. |
 //! | `ServesIfSafe` | No member waits if service is provably safe. |
 //! | `WaitNamesCommand` | If enough voters run and none serves, a status names a command. |
+//! | `CommandEndsWait` | After that command, the member gives other advice or none. `site.rs` checks this, because it compares two states. |
 
 use std::collections::BTreeSet;
 use std::hash::{Hash, Hasher};

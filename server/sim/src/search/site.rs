@@ -1,4 +1,4 @@
-//! Plays the steps of one story on the simulator's members.
+//! Plays the steps of one story on the simulator's members. A *site* is the hosts of one ensemble, with their lists and directories.
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
