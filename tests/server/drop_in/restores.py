@@ -20,7 +20,9 @@ DOWN = "down"
 EMPTY, OLD, NEW = frozenset(), frozenset({"day1"}), frozenset({"day1", "day2"})
 KEPT, DAMAGED = "kept_histories", "scrub_faults"
 
-BACK_UP, MOVE_AWAY, PUT_BACK = manual(r'^cp .*"\$BACKUP"$'), manual(r'^mv .*restore"$'), manual(r'^cp \S+ "\$BACKUP"')
+COPY, MOVE_AWAY, PUT_BACK = manual(r'^cp .*"\$BACKUP"$'), manual(r'^mv .*restore"$'), manual(r'^cp \S+ "\$BACKUP"')
+# The manual's next step for a copy during which a running member has renamed a file.
+BACK_UP = f'{COPY} || {{ rm -r "$BACKUP"; {COPY}; }}'
 RESTORE = f"{MOVE_AWAY}; {PUT_BACK}"
 RESET = 'rm -f "$DIR"/version-2/{log,snapshot}.*'
 COPY_OVER = 'cp "$BACKUP"/* "$DIR/version-2"'
