@@ -561,7 +561,8 @@ def test_a_rolling_restart_with_a_shorter_list_gives_no_second_leader(tmp_path):
 def test_voters_that_a_list_has_left_out_return_without_undoing_a_write(hosts):
     hosts.start()
     hosts.write("old")
-    hosts.stop()
+    # After SIGTERM, 2 and 3 may have committed the leader's handover without 1. Only a person would give that up.
+    hosts.kill()
     hosts[1].shell("cp zoo.cfg member.cfg; sed -i '/^server.[23]/d' zoo.cfg; echo standaloneEnabled=false >>zoo.cfg")
     hosts.start(1)
     hosts.write("alone")

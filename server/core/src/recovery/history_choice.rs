@@ -6,7 +6,7 @@
 //! | | the rivals | prevails |
 //! |---|---|---|
 //! | 1 | A person has chosen one. | That one. |
-//! | 2 | One has left the other by a decision, and has served on these hosts. | That one, unless a quorum has the other with later transactions. |
+//! | 2 | One has left the other by a decision, and has served on these hosts. | That one, unless a quorum has the other, and may have committed more. |
 //! | 3 | Both are of standalone servers, and one contains the other. | That one. |
 //! | 4 | Only one has clients' data. | That one. |
 //! | 5 | Neither has. | The one that has served here, and else the longer one. |
@@ -102,9 +102,7 @@ impl Summaries<'_> {
         match relation {
             // Row 2. The decision has given up what absent members had. But a whole quorum may have gone on after it.
             Relation::Descendant(left_at) if summary.has_served_at(self.place) => {
-                let holders =
-                    self.members_with(|other| other.last_zxid() > Zxid::ZERO && !other.is_rival_of(rival));
-                return rival.last_zxid() <= left_at || !self.quorum.is_quorum_of_committed(holders);
+                return rival.last_zxid() <= left_at || !self.may_have_committed_after(left_at, rival);
             }
             Relation::Ancestor if rival.has_served_at(self.place) && !mutant!("quorum_undoes_a_decision") => {
                 return false;
@@ -126,6 +124,21 @@ impl Summaries<'_> {
             [false, false] => self.rank_without_data(summary) > self.rank_without_data(rival),
             [true, true] => self.has_quorum_against(summary, rival, relation),
         }
+    }
+
+    /// True if a quorum has the history of `ancestor`, and may have committed one of its transactions after `left_at`.
+    ///
+    /// The last member of an ensemble that stops often has a transaction that no other has logged.
+    fn may_have_committed_after(&self, left_at: Zxid, ancestor: &Summary) -> bool {
+        let holders =
+            self.members_with(|other| other.last_zxid() > Zxid::ZERO && !other.is_rival_of(ancestor));
+        let without_later = self.members_with(|other| {
+            other.is_intact
+                && (other.last_zxid() <= left_at
+                    || other.relation_to(ancestor) == Relation::Descendant(left_at))
+        });
+        self.quorum.is_quorum_of_committed(holders)
+            && self.quorum.is_quorum_of_committed(&self.quorum.voters() - &without_later)
     }
 
     /// A history without a transaction ranks last, because no member can require its position.
@@ -164,5 +177,53 @@ impl Summaries<'_> {
 
         let meets_empty_member = !with_data.is_empty() && with_data.len() < self.all.len();
         meets_empty_member && !has_own_data && !is_chosen && !self.quorum.is_quorum_of_committed(with_data)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use zk_jute::Epoch;
+    use zk_jute::history::{Branch, HistoryRecord, VoterSet};
+
+    use super::*;
+    use crate::config::Membership;
+
+    fn zxid(counter: u32) -> Zxid {
+        Zxid::new(Epoch::new(1), counter)
+    }
+
+    /// Each branch but the first has left the one before it at 1/3.
+    fn intact(branches: &[u64], last: Zxid) -> Summary {
+        let record = HistoryRecord {
+            branches: branches.iter().map(|id| Branch { id: *id, left_at: zxid(3) }).collect(),
+            voter_sets: vec![VoterSet::majority_of([1, 2, 3].map(ServerId))],
+            ..HistoryRecord::default()
+        };
+        Summary {
+            record,
+            position: (last.epoch(), last),
+            content: Content::Data,
+            is_intact: true,
+            ..Summary::default()
+        }
+    }
+
+    #[test]
+    fn a_decision_prevails_over_later_transactions_that_no_quorum_can_have_logged() {
+        let members =
+            Membership::parse("server.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2").expect("three lines");
+        let (quorum, place) = (QuorumVerifier::new(&members), Place::default());
+        let (decided, later) = (intact(&[7, 8], Zxid::new(Epoch::new(1002), 1)), intact(&[7], zxid(4)));
+        let choice_with = |third: Summary| {
+            let all = [1, 2, 3].map(ServerId).into_iter().zip([&decided, &later, &third]).collect();
+            choose(&Summaries { all, quorum: &quorum, place: &place })
+        };
+
+        let earlier = intact(&[7], zxid(3));
+        assert!(
+            matches!(choice_with(earlier.clone()), Choice::Made { winners, .. } if winners == [ServerId(1)].into())
+        );
+        assert!(matches!(choice_with(Summary { is_intact: false, ..earlier }), Choice::Open(_)));
+        assert!(matches!(choice_with(later.clone()), Choice::Open(_)));
     }
 }
