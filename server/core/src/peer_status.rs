@@ -110,6 +110,8 @@ pub struct PeerStatus {
     pub unusable: Option<DataProblem>,
     /// Why its tree may be wrong, until it has compared it with others.
     pub suspected_divergence: Option<SuspectedDivergence>,
+    /// It needs no other voter to lead, so none compares its tree.
+    pub decides_alone: bool,
     /// See [`crate::admin_actions::AdminAction::Trust`].
     pub trusted: bool,
     /// The last position that it had acknowledged, if it knows that. Set from the damage of its data until it has a leader's

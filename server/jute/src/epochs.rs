@@ -138,6 +138,8 @@ pub struct Lineage {
     /// A person has let these files serve without those voters, as a copy that never joins them.
     pub is_detached: bool,
     pub record: HistoryRecord,
+    /// What other members have said of their histories while this one has withheld its vote, in the numbers of a vote.
+    pub heard: BTreeMap<ServerId, Vec<i64>>,
 }
 
 /// Equal trees have equal fingerprints on each member.

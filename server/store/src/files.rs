@@ -89,12 +89,22 @@ pub(crate) fn read_small<D: Disk>(disk: &D, path: &Path) -> Result<Option<String
 /// The first [`MAX_SMALL_FILE`] bytes of a file, or `None` if there is no such file. A longer file is no
 /// error.
 pub(crate) fn read_small_bytes<D: Disk>(disk: &D, path: &Path) -> Result<Option<Vec<u8>>, StoreError> {
+    read_start(disk, path, MAX_SMALL_FILE)
+}
+
+/// The first `len_max` bytes of a file, or `None` if there is no such file.
+pub(crate) fn read_start<D: Disk>(
+    disk: &D,
+    path: &Path,
+    len_max: usize,
+) -> Result<Option<Vec<u8>>, StoreError> {
     let mut file = match disk.open(path, false) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         other => other.map_err(StoreError::io(path, "open"))?,
     };
 
-    let mut content = vec![0; MAX_SMALL_FILE];
+    let mut content =
+        vec![0; file.size().map_err(StoreError::io(path, "measure"))?.min(len_max as u64) as usize];
     let len = file.read_at(0, &mut content).map_err(StoreError::io(path, "read"))?;
     content.truncate(len);
     Ok(Some(content))

@@ -57,6 +57,19 @@ impl<D: Disk> Store<D> {
             .try_for_each(|name| files::remove_durably(&self.disk, &self.layout.in_snap_dir(name)).map(drop))
     }
 
+    /// Replaces a file beside the snapshots with what `write` puts at the path that it gets. A member must go on when its disk is full,
+    /// and must not keep an outdated file, so it removes the file then.
+    pub(crate) fn replace_or_drop(
+        &self,
+        name: &str,
+        write: impl FnOnce(&Path) -> Result<(), StoreError>,
+    ) -> Result<(), StoreError> {
+        match files::replace(&self.disk, &self.layout.in_snap_dir(name), write) {
+            Err(StoreError::NoSpace { .. }) => self.remove_markers(&[name]),
+            replaced => replaced,
+        }
+    }
+
     pub(crate) fn write_marker(&mut self, path: &Path, content: &str) -> Result<(), StoreError> {
         let written = self.write_reserved(path, content);
         self.fail_unless_full(written)

@@ -156,6 +156,27 @@ def test_the_first_session_after_a_restore_to_new_disks_is_protected(make_ensemb
     assert owner.session >> 48 != restored.session >> 48, "a session from before the restore has this tag"
 
 
+def test_the_first_session_after_a_restore_to_hosts_with_different_keys_is_protected(make_ensemble, tmp_path):
+    """Fault: the leader merged the keys of the hosts' trial starts, which ended the use of the secret."""
+    ensemble = make_ensemble([OURS] * 3, PATIENT).start()
+    Owner(ensemble[1])
+    ensemble.stop()
+    backup = shutil.copytree(ensemble[1].data / "version-2", tmp_path / "backup")
+    for number, member in enumerate(ensemble.members):
+        trial = Member(tmp_path / f"trial-{number}", OURS).start()
+        wait_secret([trial])
+        trial.stop()
+        shutil.copy(trial.data / FILE, member.data)
+        shutil.rmtree(member.data / "version-2")
+        shutil.copytree(backup, member.data / "version-2")
+    for member in ensemble.members:
+        member.launch()
+
+    owner = earliest_owner(ensemble[1])
+    assert not owner.is_guessable
+    assert_protected(owner, ensemble.wait_ready().members)
+
+
 def test_the_status_claims_secret_passwords_only_when_the_last_guessable_session_has_ended(make_ensemble):
     ensemble = make_ensemble([OURS] * 3, PATIENT | {"autoSessionSecret": "false"}).start()
     early = Owner(ensemble[1])

@@ -59,6 +59,7 @@ impl Peer {
             absent_voters: self.unusable().map(|_| self.absent_voters()).unwrap_or_default(),
             unusable: self.fault_of_data().or(unverified),
             suspected_divergence: member.data_state.suspected_divergence(),
+            decides_alone: member.decides_alone(),
             // A person has said that its data counts in spite of that suspicion.
             trusted: member.data_state.is_trusted(),
             // What it had acknowledged before its data was damaged. It is set until the member has a leader's data.

@@ -107,6 +107,7 @@ impl Peer {
         // `rejects_log_repair` marks the data as diverged and has the disk read again, so no role may begin.
         let (is_repaired, consent) = (recovery.is_repaired, recovery.consent);
         parts.ctx(&mut self.member).recover(recovery);
+        self.recall_summaries();
         self.found_consent(consent);
         if is_repaired && self.rejects_log_repair(parts) {
             return;

@@ -15,6 +15,7 @@ use zk_jute::{ServerId, Zxid};
 
 use super::{CtxParts, Peer, RoleState};
 use crate::effect::Effect;
+use crate::election::Round;
 use crate::mutants::{mutant, mutate};
 use crate::recovery::data_state::Refutation;
 use crate::recovery::history_choice::{Choice, Standing, Summaries, choose};
@@ -75,10 +76,9 @@ impl Peer {
         }
         self.next_rival_probe = parts.now.mono.plus_ms(self.member.config.tick_ms);
 
-        let (vote, state) = match &self.role {
-            RoleState::Leading(leader) => (leader.vote, PeerState::Leading),
-            RoleState::Learning(learner) if !learner.observer => (learner.vote, PeerState::Following),
-            _ => return,
+        let Some((vote, state)) = self.vote_of_role().filter(|(_, state)| *state != PeerState::Observing)
+        else {
+            return;
         };
         for to in self.member.members().committed.voters().filter(|voter| self.is_unattended(*voter)) {
             let notification = VoteFlag::Probe.add_if(true, self.answer(to, vote, state));
@@ -151,6 +151,33 @@ impl Peer {
         heard.into_iter().for_each(|summary| self.replies.record_summary(from, summary, parts.now.mono));
         self.await_disk(parts);
         false
+    }
+
+    /// Stores the summaries for which this member withholds its vote. Their members may be down when it starts again.
+    pub(super) fn store_summaries(&mut self, parts: &mut CtxParts<'_>) {
+        let Some(own) = self.own_summary().filter(|own| own.last_zxid() > Zxid::ZERO) else { return };
+        let left_out = self.left_out_voter_with_more();
+        let matters = |member: ServerId, summary: &Summary| {
+            summary.is_rival_of(&own) || summary.match_zxid > own.last_zxid() || Some(member) == left_out
+        };
+
+        self.member
+            .lineage_tracker
+            .set_heard(self.replies.summaries().filter(|(member, summary)| matters(*member, summary)));
+        parts.ctx(&mut self.member).store_history_record();
+    }
+
+    /// Call it after a load. Only the first one of a process finds summaries that memory may lack.
+    pub(super) fn recall_summaries(&mut self) {
+        if self.round != Round::NONE || mutant!("restart_forgets_rivals") {
+            return;
+        }
+
+        // The files may be a copy of another member's.
+        let me = self.member.my_id();
+        for (member, summary) in self.member.lineage_tracker.heard().filter(|(member, _)| *member != me) {
+            self.replies.recall_summary(member, summary);
+        }
     }
 
     /// Decides for an established leader that has heard the summary of `rival`.
@@ -305,6 +332,9 @@ impl Peer {
     pub(super) fn prepare_to_follow(&mut self, leader: ServerId) {
         let relation =
             self.own_summary().zip(self.replies.summary_of(leader)).map(|(own, its)| own.relation_to(its));
+        let has_own_files = self.doubt_of_files().is_none() && !self.vote_recovery.has_resumed;
+        self.member.may_have_foreign_key = !has_own_files || relation == Some(Relation::Foreign);
+
         match relation {
             None | Some(Relation::Same) => {}
             // The leader may have all of this history, so the tables of epochs decide whether the files are kept.

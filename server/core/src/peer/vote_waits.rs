@@ -38,6 +38,7 @@ impl Peer {
         if self.renew_standing(parts.now.mono) {
             self.reconsider_vote(parts);
         }
+        self.store_summaries(parts);
 
         let own_wait = if let Some(wait) = self.wait_for_rivals(parts.now.mono) {
             self.ask_all(parts);

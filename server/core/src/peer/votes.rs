@@ -146,13 +146,18 @@ impl Peer {
 
     /// Sends the vote of a member that leads or learns.
     pub(super) fn tell_settled_vote(&self, parts: &mut CtxParts<'_>, to: ServerId) {
-        let (vote, state) = match &self.role {
-            RoleState::Leading(leader) => (leader.vote, PeerState::Leading),
-            RoleState::Learning(learner) if learner.observer => (learner.vote, PeerState::Observing),
-            RoleState::Learning(learner) => (learner.vote, PeerState::Following),
-            _ => return,
-        };
+        let Some((vote, state)) = self.vote_of_role() else { return };
         parts.out.emit(Effect::SendVote { to, notification: self.answer(to, vote, state) });
+    }
+
+    /// The vote with which this member has found its leader, and the state that it tells with it.
+    pub(super) fn vote_of_role(&self) -> Option<(Vote, PeerState)> {
+        match &self.role {
+            RoleState::Leading(leader) => Some((leader.vote, PeerState::Leading)),
+            RoleState::Learning(learner) if learner.observer => Some((learner.vote, PeerState::Observing)),
+            RoleState::Learning(learner) => Some((learner.vote, PeerState::Following)),
+            _ => None,
+        }
     }
 
     /// Repeats this member's vote in a later round, if the one that it has elected still offers itself with the same history.
@@ -230,11 +235,7 @@ impl Peer {
     /// The vote of the current role. Its epoch is the leader's new one once the leader is established, so that a member
     /// that looks later finds the same vote everywhere (ZOOKEEPER-1732).
     pub(super) fn settled_vote(&self) -> Option<Vote> {
-        match &self.role {
-            RoleState::Leading(leader) => Some(leader.vote),
-            RoleState::Learning(learner) => Some(learner.vote),
-            _ => self.vote,
-        }
+        self.vote_of_role().map(|(vote, _)| vote).or(self.vote)
     }
 
     pub(super) fn perform(&mut self, parts: &mut CtxParts<'_>, actions: Vec<ElectionAction>) {

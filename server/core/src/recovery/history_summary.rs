@@ -131,20 +131,36 @@ impl Summary {
             return !is_shared;
         }
 
-        let are_named = !self.name().is_empty() && !other.name().is_empty();
-        // Data without a name may be a later state of a history that has never had a znode. But then it would win by its position, and
-        // the other could not serve without it.
+        match (self.name(), other.name()) {
+            ([], []) => false,
+            (_, []) => self.is_threatened_by(other),
+            ([], _) => other.is_threatened_by(self),
+            _ => true,
+        }
+    }
+
+    /// True if the order of ZAB must not decide between this named history and one without a name, as in the files of a Java server.
+    /// No epoch shows whether the two are related.
+    fn is_threatened_by(&self, unnamed: &Self) -> bool {
+        // The files of a Java server date only the epochs after their newest snapshot, so a member that comes from Java often shares
+        // none. But it is not an epoch ahead, unless the named member has missed an election.
+        let is_ahead = unnamed.last_zxid().epoch() > self.position.0;
+        mutate!(mutant!("files_of_java_win_by_their_epoch") => is_ahead = false);
+
+        // Data may be a later state of a history that has never had a znode. But then it would win by its position, and the other
+        // could not serve without it.
         let would_replace = |untouched: &Self, other: &Self| {
             let would_win = untouched.is_serving || untouched.position >= other.position;
             would_win && untouched.content == Content::Untouched && other.content == Content::Data
         };
-        let has_name = !self.name().is_empty() || !other.name().is_empty();
-        are_named || (has_name && (would_replace(self, other) || would_replace(other, self)))
+        (is_ahead && unnamed.content != Content::Unknown)
+            || would_replace(self, unnamed)
+            || would_replace(unnamed, self)
     }
 
-    /// Puts the comment `#history-name NUMBERS` before the configuration. The numbers are the epoch and the zxid; the content; the
-    /// sum of 1 for intact, 2 for serving and 4 for detached; the choice; the match zxid; the record; and the zxid and the time of each epoch.
-    pub(crate) fn add_to(&self, mut notification: Notification) -> Notification {
+    /// The form in votes and in the file `lineage`: the epoch and the zxid; the content; the sum of 1 for intact, 2 for serving and 4
+    /// for detached; the choice; the match zxid; the record; and the zxid and the time of each epoch.
+    pub(crate) fn to_numbers(&self) -> Vec<i64> {
         let flags =
             i64::from(self.is_intact) + 2 * i64::from(self.is_serving) + 4 * i64::from(self.is_detached);
         let head = [
@@ -156,22 +172,10 @@ impl Summary {
             self.match_zxid.0,
         ];
         let rows = self.epochs.rows().iter().filter_map(|row| Some([row.zxid.0, row.began_ms?]));
-
-        let mut line = PREFIX.to_owned();
-        for number in head.into_iter().chain(self.record.to_numbers()).chain(rows.flatten()) {
-            let _infallible = write!(line, " {number}");
-        }
-        notification.config = notification.config.map(|text| [line.as_bytes(), b"\n", &text].concat().into());
-        notification
+        head.into_iter().chain(self.record.to_numbers()).chain(rows.flatten()).collect()
     }
 
-    /// Returns `None` if the notification has no summary, or a malformed one.
-    pub(crate) fn read(notification: &Notification) -> Option<Self> {
-        let config = str::from_utf8(notification.config.as_ref()?).ok()?;
-        let mut comments = config.lines().take_while(|line| line.starts_with('#'));
-        let words = comments.find_map(|line| line.strip_prefix(PREFIX))?.split_ascii_whitespace();
-        let mut numbers = words.map_while(|word| word.parse::<i64>().ok());
-
+    pub(crate) fn from_numbers(mut numbers: impl Iterator<Item = i64>) -> Option<Self> {
         let position =
             (Epoch::try_from(numbers.next()?).ok()?, Zxid(numbers.next().filter(|zxid| *zxid >= 0)?));
         let content = *CONTENTS.get(usize::try_from(numbers.next()?).ok()?)?;
@@ -192,6 +196,24 @@ impl Summary {
             match_zxid,
             epochs: std::iter::from_fn(row).take(ROWS_MAX).collect(),
         })
+    }
+
+    /// Puts the comment `#history-name NUMBERS` before the configuration.
+    pub(crate) fn add_to(&self, mut notification: Notification) -> Notification {
+        let mut line = PREFIX.to_owned();
+        for number in self.to_numbers() {
+            let _infallible = write!(line, " {number}");
+        }
+        notification.config = notification.config.map(|text| [line.as_bytes(), b"\n", &text].concat().into());
+        notification
+    }
+
+    /// Returns `None` if the notification has no summary, or a malformed one.
+    pub(crate) fn read(notification: &Notification) -> Option<Self> {
+        let config = str::from_utf8(notification.config.as_ref()?).ok()?;
+        let mut comments = config.lines().take_while(|line| line.starts_with('#'));
+        let words = comments.find_map(|line| line.strip_prefix(PREFIX))?.split_ascii_whitespace();
+        Self::from_numbers(words.map_while(|word| word.parse().ok()))
     }
 }
 
@@ -244,6 +266,7 @@ mod tests {
     #[test]
     fn names_relate_histories_and_epochs_stand_in_for_them() {
         let own = summary(&[1, 2], Some(50));
+        let ahead = (Epoch::new(2), Zxid::new(Epoch::new(2), 1));
         for (other, relation) in [
             (summary(&[1, 2], None), Relation::Same),
             (summary(&[1], None), Relation::Descendant(Zxid(2))),
@@ -253,6 +276,9 @@ mod tests {
             (summary(&[7], Some(50)), Relation::Same),
             (summary(&[], Some(60)), Relation::Foreign),
             (summary(&[], None), Relation::Same),
+            (Summary { position: ahead, ..summary(&[], None) }, Relation::Foreign),
+            (Summary { position: ahead, ..summary(&[], Some(50)) }, Relation::Same),
+            (Summary::unknown(ahead), Relation::Same),
             (Summary { is_detached: true, ..summary(&[], Some(50)) }, Relation::Foreign),
             (Summary::unknown(own.position), Relation::Same),
             (Summary::default(), Relation::Same),

@@ -11,7 +11,7 @@
 //! |---|---|---|---|
 //! | [`ReportedHistory`] | where the voter's log ends | this member last served | [`super::voting`] |
 //! | the last report, also of an observer | whether an observer has more than the voters | this member last served | [`super::voting`] |
-//! | [`Summary`], of any member | which history it has | this member last served | [`super::history_choice`] |
+//! | [`Summary`], of any member | which history it has | this member last served, also across a restart | [`super::history_choice`] |
 //! | [`PolledVote`] | whom the voter follows or votes for | an admin action began its poll | [`super::action_checks`] |
 //! | the last acknowledged position | how much the voter may have acknowledged | this member found its logs damaged | the log repair |
 //! | `Candidate` | whom the voter voted for in a poll | the log repair began, or last asked the voter | the log repair |
@@ -158,8 +158,8 @@ impl Reply {
 #[derive(Debug, Default)]
 pub(crate) struct VoterReplies {
     rows: BTreeMap<ServerId, Reply>,
-    /// The last summary of each member, and when it came.
-    summaries: BTreeMap<ServerId, (Summary, Instant)>,
+    /// The last summary of each member, and when it came. `None`: before this process has started.
+    summaries: BTreeMap<ServerId, (Summary, Option<Instant>)>,
     /// The members whose history does not count. They have nothing of the one that does, so their reports read as those of empty members.
     set_aside: BTreeSet<ServerId>,
 }
@@ -177,8 +177,13 @@ impl VoterReplies {
 impl VoterReplies {
     pub(crate) fn record_summary(&mut self, from: ServerId, summary: Summary, now: Instant) {
         if self.summaries.len() < SUMMARIES_MAX || self.summaries.contains_key(&from) {
-            self.summaries.insert(from, (summary, now));
+            self.summaries.insert(from, (summary, Some(now)));
         }
+    }
+
+    /// Takes a summary that this member had stored, unless it has a newer one.
+    pub(crate) fn recall_summary(&mut self, from: ServerId, summary: Summary) {
+        self.summaries.entry(from).or_insert((summary, None));
     }
 
     pub(crate) fn summaries(&self) -> impl Iterator<Item = (ServerId, &Summary)> {
@@ -190,7 +195,7 @@ impl VoterReplies {
     }
 
     pub(crate) fn summary_received_at(&self, member: ServerId) -> Option<Instant> {
-        self.summaries.get(&member).map(|(_, at)| *at)
+        self.summaries.get(&member)?.1
     }
 
     pub(crate) fn forget_summary_of(&mut self, member: ServerId) {

@@ -108,7 +108,7 @@ pub(super) const LAST_ACKED_EPOCH: NumberAddition<u64> = NumberAddition::named("
 pub(super) const LAST_ACKED_ZXID: NumberAddition<Zxid> = NumberAddition::named("claim-zxid");
 /// LEADERINFO and PING of a leader, only for a learner that has sent a [`SecretReport`]: the leader's keyring.
 pub(super) const LEADERS_KEYRING: KeyringAddition = KeyringAddition("keyring");
-/// FOLLOWERINFO: the learner has never had a leader's history, so it has not got its keyring as a member.
+/// FOLLOWERINFO: the learner is empty, restored or of another history, so its keyring may be a foreign one.
 pub(super) const KEYRING_OF_NEWCOMER: FlagAddition = FlagAddition("keyring-newcomer");
 
 // These travel in groups, which the functions below write and read: a `SecretReport`, the table of epochs, the match zxids, a `HistoryRecord`, and a

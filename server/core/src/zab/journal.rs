@@ -486,6 +486,11 @@ impl Journal {
             .take_while(move |txn| txn.header.zxid <= until)
     }
 
+    /// The [`Self::history`] that the tree lacks.
+    pub(crate) fn unapplied(&self) -> impl Iterator<Item = &Arc<LoggedTxn>> {
+        self.history(self.applied(), self.appended())
+    }
+
     /// The zxids of [`Self::history`], with those of the evicted transactions.
     pub(crate) fn zxids(&self, after: Zxid, until: Zxid) -> Vec<Zxid> {
         let in_memory = self.history(after, until).map(|txn| txn.zxid());

@@ -12,9 +12,8 @@ pub(crate) enum UnobservableFault {
     /// The disk loses the last second of the log, and a power cut takes the record of that second. That looks like a write that
     /// the power cut has torn. To tell them apart, each write would need a second fsync.
     LastSecondIsLost,
-    /// A member gets files that a Java server wrote. They have no hard state, and so no identity. A member must trust such files,
-    /// or no Java ensemble could be replaced one member at a time. The simulator has no such files.
-    #[expect(dead_code, reason = "the list is complete, although no plan has this fault")]
+    /// A member gets files that a Java server wrote, and no member runs that has what they lack. They have no hard state and no
+    /// name. A member must trust such files, or no Java ensemble could be replaced one member at a time.
     JavaFilesReturn,
     /// The volumes with all files of a majority are not mounted. An empty directory looks like a new disk, and after all voters have
     /// reported, no evidence is left to wait for. For the members this is [`Change::Empty`], after which no disk has the write.

@@ -39,6 +39,10 @@ pub(super) struct Directory {
     pub fate: Fate,
     /// A standalone server has run on it, although it was not that server's own.
     pub is_detached: bool,
+    /// No member has served with it since a Java server has.
+    pub is_of_java: bool,
+    /// The writes that other members had while its member named a command, and that it lacks.
+    pub awaited: Writes,
     /// The writes of its history, and of all its files, as of the last [`Self::read`].
     pub history: Writes,
     pub anywhere: Writes,
@@ -48,12 +52,27 @@ impl Directory {
     pub(super) fn empty() -> Self {
         let disk = SimDisk::new(Prng::new(0, "disk"));
         disk.make_dirs(DATA_DIR);
-        Self { disk, served_with: None, fate: Fate::Untouched, is_detached: false, history: 0, anywhere: 0 }
+        Self {
+            disk,
+            served_with: None,
+            fate: Fate::Untouched,
+            is_detached: false,
+            is_of_java: false,
+            awaited: 0,
+            history: 0,
+            anywhere: 0,
+        }
     }
 
     /// The same on a disk of its own.
     pub(super) fn duplicate(&self) -> Self {
         Self { disk: self.disk.duplicate(), ..self.clone() }
+    }
+
+    pub(super) fn keep_files_of_java(&mut self) {
+        let is_javas = |path: &str| ["/snapshot.", "/log.", "Epoch"].iter().any(|part| path.contains(part));
+        self.disk.paths().iter().filter(|path| !is_javas(path)).for_each(|path| self.disk.delete(path));
+        self.is_of_java = true;
     }
 
     /// Looks for the paths in the bytes of the files, so that the oracle relies on no reader of the product.

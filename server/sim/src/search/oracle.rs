@@ -174,6 +174,10 @@ impl Ledger {
     fn judge_writes(&mut self, hosts: &Views<'_>, group: Group) -> Result<(), Violation> {
         let served = group.members.iter().fold(Writes::MAX, |all, member| all & hosts.of(member).served);
         let is_foreign = served & self.own == 0;
+        let bringers = Group {
+            members: group.members.filter(|member| hosts.of(member).before.0 & served != 0),
+            ..group
+        };
 
         for write in each(self.owed & !served) {
             let holders = hosts.hosts(|view| view.directory.anywhere >> write & 1 == 1);
@@ -194,9 +198,9 @@ impl Ledger {
 
             if holders.is_empty() || is_left_out || self.has_consent(group) {
                 self.has_decision |= !holders.is_empty();
-            } else if is_foreign && served != 0 && has_served_together(hosts, group) {
+            } else if is_foreign && served != 0 && has_served_together(hosts, bringers) {
                 self.owed = 0;
-            } else if self.is_split || self.unobservable(hosts, group, reachable).is_some() {
+            } else if self.is_split || self.unobservable(hosts, group, write, reachable).is_some() {
                 self.is_split = true;
             } else {
                 let text =
@@ -215,13 +219,24 @@ impl Ledger {
         Ok(())
     }
 
-    /// Why the members of `group` could not know of a write, although the hosts `reachable` have it.
-    fn unobservable(&self, hosts: &Views<'_>, group: Group, reachable: HostSet) -> Option<UnobservableFault> {
+    /// Why the members of `group` could not know of `write`, although the hosts `reachable` have it.
+    fn unobservable(
+        &self,
+        hosts: &Views<'_>,
+        group: Group,
+        write: u32,
+        reachable: HostSet,
+    ) -> Option<UnobservableFault> {
         let witnesses = reachable.filter(|holder| {
             group.list.members().has(holder) || !(hosts.of(holder).list.voters() & group.members).is_empty()
         });
-        if !witnesses.is_empty() {
+        let has_waited_for_it =
+            group.members.iter().any(|member| hosts.of(member).directory.awaited >> write & 1 == 1);
+        if !witnesses.is_empty() || has_waited_for_it {
             return None;
+        }
+        if group.members.iter().any(|member| hosts.of(member).directory.is_of_java) {
+            return Some(UnobservableFault::JavaFilesReturn);
         }
 
         let has_own_writes = |member: i64| hosts.of(member).before.0 & self.own != 0;
@@ -307,6 +322,14 @@ impl Ledger {
         let outvote_foreign_data = writes & !self.own == 0 || (former == list && list.is_quorum(intact));
         have_each_write && outvote_foreign_data && hosts.have_one_history(running, self.own)
     }
+}
+
+/// The writes that `host` lacks, and that members have which it asks for their votes.
+pub(super) fn writes_known_to(views: &[HostView], host: i64) -> Writes {
+    let hosts = Views(views);
+    let asked = hosts.reachable_from(host) & hosts.of(host).list.voters();
+    asked.iter().fold(0, |all, other| all | hosts.of(other).directory.history)
+        & !hosts.of(host).directory.history
 }
 
 /// True if a quorum of `group` has last served together, on these hosts and with these disks.

@@ -13,7 +13,7 @@ use zk_jute::request::Request;
 use super::directory::{Directory, Fate, Writes, each, path_of};
 use super::hosts::{HOSTS_MAX, HostSet};
 use super::list::List;
-use super::oracle::{Group, HostView, Ledger};
+use super::oracle::{Group, HostView, Ledger, writes_known_to};
 use super::step::{Choices, Foreign, Source, Step};
 use crate::client::Link;
 use crate::clock::{MS, Nanos};
@@ -148,6 +148,7 @@ impl<'a> Site<'a> {
                 self.judge()?;
             }
         }
+        self.remember_waits();
         self.remember_directories();
         self.world.oracles.violation().cloned().map_or(Ok(()), Err)
     }
@@ -347,6 +348,7 @@ impl<'a> Site<'a> {
                 directory.is_detached =
                     group.list == List::STANDALONE && (directory.is_detached || is_of_others);
                 (directory.served_with, directory.fate) = (Some(group.list), Fate::Untouched);
+                (directory.is_of_java, directory.awaited) = (false, 0);
             }
         }
         Ok(())
@@ -377,6 +379,19 @@ impl<'a> Site<'a> {
         // In that time the members also store what they know of each other.
         self.pass(2);
         matches!(self.world.history.operations()[first].outcome, Outcome::Answered { err: 0, .. })
+    }
+
+    fn remember_waits(&mut self) {
+        let waiting = self.running().filter(|host| self.advice_of(host).is_some());
+        if waiting.is_empty() {
+            return;
+        }
+
+        // An empty member has no file for what it hears.
+        let views = self.views();
+        for host in waiting.filter(|host| views[host as usize - 1].directory.history != 0).iter() {
+            self.host(host).directory.awaited |= writes_known_to(&views, host);
+        }
     }
 
     fn remember_directories(&mut self) {
@@ -421,21 +436,11 @@ impl<'a> Site<'a> {
             let (serves, role, waits) = self.status_of(id);
             let words = waits.map(|text| text.replace(|letter: char| letter.is_ascii_hexdigit(), ""));
             let rank = epochs.iter().filter(|other| *other < own).count();
-            let Directory { served_with, fate, is_detached, .. } = host.directory;
-            let is_halted = self.advice_of(id).is_some();
-            (
-                serves,
-                role as u8,
-                words,
-                is_halted,
-                rank,
-                own.is_some(),
-                host.list,
-                served_with,
-                fate,
-                is_detached,
-            )
-                .hash(&mut hasher);
+            let names_command = self.advice_of(id).is_some();
+            (serves, role as u8, words, names_command, rank, own.is_some(), host.list).hash(&mut hasher);
+
+            let Directory { served_with, fate, is_detached, is_of_java, awaited, .. } = host.directory;
+            (served_with, fate, is_detached, is_of_java, awaited != 0).hash(&mut hasher);
         }
         (self.running(), self.cut).hash(&mut hasher);
         hasher.finish()

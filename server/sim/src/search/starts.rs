@@ -43,7 +43,7 @@ impl Maker {
         let single = List::of_voters(alone);
 
         let (domain, list, steps): (_, _, &[Step]) = match kind {
-            Foreign::OtherEnsemble => {
+            Foreign::OtherEnsemble | Foreign::OtherJavaEnsemble => {
                 let run = Step::Run(three);
                 let stop = Step::Run(HostSet::NONE);
                 ("staging", List::of_voters(three), &[run, write, stop, run, stop, run, stop, run, write])
@@ -59,6 +59,9 @@ impl Maker {
         let stored = self.make(domain, &[list; HOSTS_MAX], steps);
         let mut directory =
             stored.hosts[if domain == HOME { host as usize - 1 } else { 0 }].directory.clone();
+        if kind == Foreign::OtherJavaEnsemble {
+            directory.keep_files_of_java();
+        }
         directory.read();
         directory.served_with = directory.served_with.filter(|_| domain == HOME);
         directory
@@ -70,8 +73,9 @@ pub(super) fn make_all() -> (Vec<Start>, ForeignDirectories) {
     let mut foreign = ForeignDirectories::new();
     for kind in Foreign::ALL {
         for host in HostSet::up_to(HOSTS_MAX as i64).iter() {
-            // The members of the other ensemble have the same data.
-            let shared = foreign.get(&(kind, 1)).filter(|_| kind == Foreign::OtherEnsemble).cloned();
+            // The members of another ensemble have the same data.
+            let is_ensemble = matches!(kind, Foreign::OtherEnsemble | Foreign::OtherJavaEnsemble);
+            let shared = foreign.get(&(kind, 1)).filter(|_| is_ensemble).cloned();
             foreign.insert((kind, host), shared.unwrap_or_else(|| maker.foreign(kind, host)));
         }
     }

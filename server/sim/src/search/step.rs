@@ -10,6 +10,8 @@ use super::list::List;
 pub(super) enum Foreign {
     /// Of another ensemble on other hosts, which has had more elections and writes.
     OtherEnsemble,
+    /// The same, with only the files that a Java server writes.
+    OtherJavaEnsemble,
     /// Of a standalone server with a znode.
     Standalone,
     /// Of a standalone server that has seen only health checks.
@@ -21,8 +23,9 @@ pub(super) enum Foreign {
 }
 
 impl Foreign {
-    pub(super) const ALL: [Self; 5] = [
+    pub(super) const ALL: [Self; 6] = [
         Self::OtherEnsemble,
+        Self::OtherJavaEnsemble,
         Self::Standalone,
         Self::CheckedStandalone,
         Self::SingleVoter,

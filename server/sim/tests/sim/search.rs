@@ -30,6 +30,12 @@ pub(crate) const CAUGHT_BY: &[(&str, &str, &str)] = &[
         "observer-and-spare; run none; give 1 a copy of 1.0; give 2 a copy of 1.0; give 3 a copy of 1.0; run 1 2 3 4",
         "NoLostWrite",
     ),
+    (
+        "files_of_java_win_by_their_epoch",
+        "three-stopped; give 3 the disk of OtherJavaEnsemble; run 1 2 3",
+        "NoLostWrite",
+    ),
+    ("restart_forgets_rivals", "three-stopped; list at 1: 1; run 1 2; run none; run 2 3", "NoLostWrite"),
     ("leader_seeks_no_rival", "three-stopped; list at 1: 1; run 1 2 3", "OneHistory"),
     ("follower_seeks_no_rival", "five-shrunk; list at 4: 4; run 1 2 3 4 5", "NoLostWrite"),
     ("list_gives_up_running_voters", "three; run 2 3; run 2; list at 1: 1; run 1 2", "NoLostWrite"),

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use zk_core::client::{Account, AccountCounts};
-use zk_core::config::QuorumVerifier;
 use zk_core::input::DiskHeadroom;
 use zk_core::peer_status::{DataProblem, PeerStatus, Resync, Role};
 use zk_core::tree::{DataTree, TenantShare, Usage};
@@ -46,7 +45,7 @@ fn cause(admin: &Admin, peer_status: &PeerStatus) -> Option<String> {
             format!("cannot use its data, and has no answer from server {}: {why}", absent.join(", "))
         }
         (PeerStatus { unusable: Some(why), .. }, _) => format!("cannot use its data: {why}"),
-        (PeerStatus { suspected_divergence: Some(suspicion), .. }, _) if decides_alone(admin) => {
+        (PeerStatus { suspected_divergence: Some(suspicion), decides_alone: true, .. }, _) => {
             format!("takes no clients: {}", suspicion.advice_when_alone())
         }
         (PeerStatus { suspected_divergence: Some(suspicion), .. }, _) => {
@@ -68,11 +67,6 @@ fn cause(admin: &Admin, peer_status: &PeerStatus) -> Option<String> {
         // Such a member looks as if it only lacked a quorum, until it has set its data aside.
         _ => format!("cannot join its leader: {}", admin.record.newer_than_leader()?),
     })
-}
-
-fn decides_alone(admin: &Admin) -> bool {
-    let members = admin.members.committed();
-    members.is_none_or(|members| QuorumVerifier::new(&members).is_quorum([admin.config.my_id]))
 }
 
 pub(super) async fn state(admin: &Admin) -> PublicState {

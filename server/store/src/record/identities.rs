@@ -13,6 +13,7 @@ use std::path::Path;
 
 use zk_jute::Zxid;
 
+use super::with_checksum;
 use crate::disk::{Disk, DiskFile};
 use crate::error::StoreError;
 use crate::files;
@@ -44,8 +45,7 @@ struct Identities {
 impl Identities {
     fn encode(&self) -> Vec<u8> {
         let numbers = [self.own, self.newest_snapshot.0].into_iter().chain(self.listed.iter().copied());
-        let body: Vec<u8> = numbers.flat_map(i64::to_be_bytes).collect();
-        [&body[..], &u64::from(crc32fast::hash(&body)).to_be_bytes()].concat()
+        with_checksum(Vec::new(), numbers)
     }
 
     fn decode(bytes: &[u8]) -> Option<Self> {
@@ -98,18 +98,12 @@ impl<D: Disk> Store<D> {
 
         // Each list is a new file. So if a person copies an earlier list over it, that has the wrong identity of its own.
         let newest_snapshot = snapshots.iter().map(|(_, zxid)| *zxid).max().unwrap_or(Zxid::NONE);
-        let written = files::replace(disk, &layout.in_snap_dir(IDENTITIES), |new| {
+        self.replace_or_drop(IDENTITIES, |new| {
             let mut file = disk.create(new).map_err(StoreError::io(new, "create"))?;
             let identities = Identities { own: disk.identity(new).unwrap_or(0), newest_snapshot, listed };
             file.write_at(0, &identities.encode()).map_err(StoreError::io(new, "write"))?;
             file.sync().map_err(StoreError::sync(new))
-        });
-
-        match written {
-            // A member must start on a full disk, and must not keep an outdated list.
-            Err(StoreError::NoSpace { .. }) => self.remove_markers(&[IDENTITIES]),
-            written => written,
-        }
+        })
     }
 }
 

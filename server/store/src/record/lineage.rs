@@ -25,7 +25,8 @@
 //! A *trailer* follows: the sum of 1 for [`Lineage::has_other_voters`] and 2 for [`Lineage::is_detached`], and a CRC-32 of the whole
 //! file up to there. A file without an intact trailer reads as 0.
 //!
-//! The file ends with the numbers of the [`HistoryRecord`], and another CRC-32 of all before it. A power cut can tear the
+//! The file ends with the numbers of the [`HistoryRecord`]; the count of [`Lineage::heard`], and for each the member's id, the count of
+//! its numbers and those numbers; and another CRC-32 of all before it. A power cut can tear the
 //! file, so each change of the record also replaces `lineage-copy`, which has the same format. A history without a record has no
 //! name, and takes that of its next leader.
 
@@ -35,6 +36,7 @@ use zk_jute::epochs::{Fingerprint, HistoryPoint, Lineage};
 use zk_jute::history::HistoryRecord;
 use zk_jute::{Reader, ServerId, Zxid};
 
+use super::with_checksum;
 use crate::config::StoreConfig;
 use crate::disk::{Disk, DiskFile};
 use crate::error::StoreError;
@@ -44,18 +46,22 @@ use crate::store::Store;
 
 const UNKNOWN_TIME: i64 = i64::MIN;
 
+/// The summaries of 256 members with nine voters each take two thirds of that.
+const LEN_MAX: usize = 1 << 20;
+
 fn encode(lineage: &Lineage) -> Vec<u8> {
-    let record = lineage.record.to_numbers().into_iter().flat_map(i64::to_be_bytes);
-    with_checksum(&encode_with_flags(lineage).into_iter().chain(record).collect::<Vec<u8>>())
+    let mut numbers = lineage.record.to_numbers();
+    numbers.push(lineage.heard.len() as i64);
+    for (member, summary) in &lineage.heard {
+        numbers.extend([member.0, summary.len() as i64]);
+        numbers.extend(summary);
+    }
+    with_checksum(encode_with_flags(lineage), numbers)
 }
 
 fn encode_with_flags(lineage: &Lineage) -> Vec<u8> {
     let flags = i64::from(lineage.has_other_voters) + 2 * i64::from(lineage.is_detached);
-    with_checksum(&[&encode_tables(lineage)[..], &flags.to_be_bytes()].concat())
-}
-
-fn with_checksum(body: &[u8]) -> Vec<u8> {
-    [body, &u64::from(crc32fast::hash(body)).to_be_bytes()].concat()
+    with_checksum(encode_tables(lineage), [flags])
 }
 
 fn encode_tables(Lineage { epochs, match_zxids, snapshots, .. }: &Lineage) -> Vec<u8> {
@@ -64,8 +70,7 @@ fn encode_tables(Lineage { epochs, match_zxids, snapshots, .. }: &Lineage) -> Ve
     numbers.extend(match_zxids.iter().flat_map(|(id, match_zxid)| [id.0, match_zxid.0]));
     numbers.extend(snapshots.iter().flat_map(|(zxid, tree)| [zxid.0, tree.digest, tree.rest.cast_signed()]));
 
-    let body: Vec<u8> = numbers.into_iter().flat_map(i64::to_be_bytes).collect();
-    with_checksum(&body)
+    with_checksum(Vec::new(), numbers)
 }
 
 fn decode(bytes: &[u8]) -> Option<Lineage> {
@@ -100,8 +105,11 @@ fn decode(bytes: &[u8]) -> Option<Lineage> {
         return Some(tables);
     }
 
-    let record = HistoryRecord::from_numbers(&mut std::iter::from_fn(next)).unwrap_or_default();
-    let whole = Lineage { record, ..flagged.clone() };
+    let record = HistoryRecord::from_numbers(&mut std::iter::from_fn(&mut next)).unwrap_or_default();
+    let heard = (0..next().unwrap_or(0))
+        .map_while(|_| Some((ServerId(next()?), (0..next()?).map(|_| next()).collect::<Option<_>>()?)))
+        .collect();
+    let whole = Lineage { record, heard, ..flagged.clone() };
     Some(if bytes.starts_with(&encode(&whole)) { whole } else { flagged })
 }
 
@@ -111,7 +119,7 @@ pub fn read_lineage<D: Disk>(disk: &D, cfg: &StoreConfig) -> Lineage {
 }
 
 pub(crate) fn read<D: Disk>(disk: &D, layout: &Layout) -> Lineage {
-    let read_file = |name| files::read_small_bytes(disk, &layout.in_snap_dir(name)).ok().flatten();
+    let read_file = |name| files::read_start(disk, &layout.in_snap_dir(name), LEN_MAX).ok().flatten();
     read_file(LINEAGE).map(|bytes| decode_or_repair(&bytes, || read_file(LINEAGE_COPY))).unwrap_or_default()
 }
 
@@ -144,21 +152,13 @@ impl<D: Disk> Store<D> {
     /// # Errors
     /// As [`Store::sync`].
     pub fn record_lineage_durably(&mut self, lineage: &Lineage) -> Result<(), StoreError> {
-        let copied = self.replace_copy(&self.encode_lineage(lineage));
+        let bytes = self.encode_lineage(lineage);
+        let copied = self.replace_or_drop(LINEAGE_COPY, |new| files::write_whole(&self.disk, new, &bytes));
         self.fail_on_error(copied)?;
 
         self.record_lineage(lineage);
         let synced = self.sync_lineage().and_then(|()| files::sync_dir(&self.disk, &self.layout.snap_dir));
         self.fail_on_error(synced)
-    }
-
-    /// A full disk must not keep a member from its epoch, so it goes on without a copy then.
-    fn replace_copy(&self, bytes: &[u8]) -> Result<(), StoreError> {
-        let path = self.layout.in_snap_dir(LINEAGE_COPY);
-        match files::replace(&self.disk, &path, |tmp| files::write_whole(&self.disk, tmp, bytes)) {
-            Err(StoreError::NoSpace { .. }) => self.remove_markers(&[LINEAGE_COPY]),
-            replaced => replaced,
-        }
     }
 
     /// Lets the files of a member serve without its other voters, as a person asks with `zk-server trust`. Returns false if they
@@ -205,7 +205,7 @@ impl<D: Disk> Store<D> {
         // The removal is durable before the new tables are written, so a failed write leaves no tables of the old history.
         self.remove_markers(&[LINEAGE_COPY, LINEAGE])?;
 
-        let staged = files::read_small_bytes(&self.disk, &self.layout.in_snap_dir(STAGED_LINEAGE));
+        let staged = files::read_start(&self.disk, &self.layout.in_snap_dir(STAGED_LINEAGE), LEN_MAX);
         if let Some(lineage) = staged.ok().flatten().and_then(|bytes| decode(&bytes)) {
             self.record_lineage(&lineage);
         }
@@ -266,6 +266,7 @@ mod tests {
                 voter_sets: vec![VoterSet::majority_of([ServerId(2)])],
                 ..Default::default()
             },
+            heard: [(ServerId(3), vec![5, 6])].into(),
         };
         let detached = Lineage { has_other_voters: false, is_detached: true, ..lineage.clone() };
         assert_eq!(decode(&encode(&detached)), Some(detached));
@@ -273,10 +274,14 @@ mod tests {
         let bytes = encode(&lineage);
         let numbers = [2, 1, 1, 0, i64::MIN, 0x1_0000_0005, 9, 2, 4, 3, 7, -1];
         assert_eq!(bytes[..96], numbers.map(i64::to_be_bytes).concat());
+        assert_eq!(
+            bytes[120..bytes.len() - 8],
+            [0, 0, 1, 1, 2, 1, 0, 0, 0, 1, 3, 2, 5, 6].map(i64::to_be_bytes).concat()
+        );
         assert_eq!(decode(&[&bytes[..], b"the end of a longer one"].concat()), Some(lineage.clone()));
 
         let (tables_len, flags_len) = (encode_tables(&lineage).len(), encode_with_flags(&lineage).len());
-        let without_record = Lineage { record: HistoryRecord::default(), ..lineage };
+        let without_record = Lineage { record: HistoryRecord::default(), heard: [].into(), ..lineage };
         let without_trailer = Lineage { has_other_voters: false, ..without_record.clone() };
         assert_eq!(decode(&bytes[..flags_len]).as_ref(), Some(&without_record));
         assert_eq!(decode(&bytes[..tables_len]).as_ref(), Some(&without_trailer));

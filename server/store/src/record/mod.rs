@@ -11,3 +11,10 @@ pub(crate) mod hard_state_files;
 pub(crate) mod identities;
 pub(crate) mod lineage;
 mod steps;
+
+/// Appends `numbers` to `bytes` in big-endian order, and then a CRC-32 of all, also in 64 bits.
+fn with_checksum(mut bytes: Vec<u8>, numbers: impl IntoIterator<Item = i64>) -> Vec<u8> {
+    bytes.extend(numbers.into_iter().flat_map(i64::to_be_bytes));
+    bytes.extend(u64::from(crc32fast::hash(&bytes)).to_be_bytes());
+    bytes
+}

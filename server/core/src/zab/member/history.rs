@@ -32,12 +32,11 @@ impl MemberState {
 
     pub(crate) fn content(&self) -> Content {
         let tree = self.applied_tree();
-        let mut unapplied = self.journal.history(self.journal.applied(), self.journal.appended());
         let may_store = |txn: &Txn| {
             !matches!(txn, Txn::CreateSession { .. } | Txn::CloseSession { .. } | Txn::Error { .. })
         };
 
-        if tree.has_data() || unapplied.any(|logged| may_store(&logged.txn)) {
+        if tree.has_data() || self.journal.unapplied().any(|logged| may_store(&logged.txn)) {
             Content::Data
         } else if tree.has_had_znodes() {
             Content::Emptied
@@ -93,6 +92,7 @@ impl MemberState {
 
     /// Takes over the record of a leader, whose history this member gets.
     pub(crate) fn set_history_record(&mut self, record: HistoryRecord) {
+        self.lineage_tracker.set_heard([]);
         self.lineage_tracker.set_record(HistoryRecord { place: self.place(), ..record }, self.my_id());
         self.renew_quorum();
     }
@@ -135,6 +135,7 @@ impl Ctx<'_> {
     /// The role serves, so its branch counts, and the former voters no longer do.
     pub(super) fn history_serves(&mut self) {
         self.member.waives_former_voters = false;
+        self.member.lineage_tracker.set_heard([]);
         let mut record = self.member.lineage_tracker.record().clone();
         record.serves();
         if record != *self.member.lineage_tracker.record() {

@@ -1,8 +1,9 @@
 //! What this member writes to the file `lineage`.
 //!
-//! The file has four things that the logs and snapshots cannot show:
+//! The file has five things that the logs and snapshots cannot show:
 //!
 //! - The name of the history, and the voters with which it has served: see [`super::history`].
+//! - The summaries for which the member has withheld its vote. A restart must not end that wait.
 //! - The table of epochs says whether the history contains a transaction, also one from before the snapshot
 //!   with which a load begins.
 //! - No crash puts a voter below its match zxid, so one with less was restored to an older state. A restore
@@ -18,6 +19,7 @@ use zk_jute::history::{HistoryRecord, Place, VoterSet};
 use zk_jute::{ServerId, Zxid};
 
 use crate::config::QuorumVerifier;
+use crate::recovery::history_summary::Summary;
 use crate::time::Instant;
 use crate::tree::DataTree;
 
@@ -33,6 +35,8 @@ pub(crate) struct LineageTracker {
     /// See [`Lineage::is_detached`].
     is_detached: bool,
     record: HistoryRecord,
+    /// See [`Lineage::heard`].
+    heard: BTreeMap<ServerId, Vec<i64>>,
     snapshots: BTreeMap<Zxid, Fingerprint>,
     /// See [`Self::record_changed_snapshot`].
     wrong_before: Zxid,
@@ -55,6 +59,7 @@ impl LineageTracker {
             self.record.add_voters(if is_same { listed } else { VoterSet::majority_of(voters.copied()) });
         }
 
+        self.heard = lineage.heard.clone();
         self.match_zxids = lineage.match_zxids.clone();
         self.has_other_voters = lineage.has_other_voters;
         self.is_detached = lineage.is_detached;
@@ -104,6 +109,7 @@ impl LineageTracker {
             has_other_voters: self.has_other_voters,
             is_detached: self.is_detached,
             record: self.record.clone(),
+            heard: self.heard.clone(),
         }
     }
 
@@ -131,6 +137,16 @@ impl LineageTracker {
         self.record = record;
     }
 
+    pub(crate) fn heard(&self) -> impl Iterator<Item = (ServerId, Summary)> {
+        self.heard
+            .iter()
+            .filter_map(|(member, numbers)| Some((*member, Summary::from_numbers(numbers.iter().copied())?)))
+    }
+
+    pub(crate) fn set_heard<'a>(&mut self, summaries: impl IntoIterator<Item = (ServerId, &'a Summary)>) {
+        self.heard = summaries.into_iter().map(|(member, summary)| (member, summary.to_numbers())).collect();
+    }
+
     /// Takes the name from the record of a member with the same history, and the voters too if it knows none.
     pub(crate) fn take_name(&mut self, other: &HistoryRecord) {
         (self.record.branches, self.record.is_pending) = (other.branches.clone(), other.is_pending);
@@ -141,6 +157,7 @@ impl LineageTracker {
 
     /// A standalone server begins a branch, which serves at once.
     pub(super) fn branch_alone(&mut self, id: u64, last: Zxid) {
+        self.heard.clear();
         self.record.branch(id, last);
         self.record.serves();
     }
@@ -156,7 +173,7 @@ impl LineageTracker {
     }
 
     pub(super) fn has_unwritten_record(&self) -> bool {
-        self.record != self.written.record
+        self.record != self.written.record || self.heard != self.written.heard
     }
 
     pub(crate) const fn is_detached(&self) -> bool {

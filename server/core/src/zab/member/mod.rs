@@ -160,6 +160,8 @@ pub(crate) struct MemberState {
     extended: ExtensionSupport,
     /// This member learns from a Java server, which knows only Java's passwords.
     leader_lacks_keyring: bool,
+    /// This member has not served with its files, or gives them up. Its keyring lies beside them, and may be of another history.
+    pub may_have_foreign_key: bool,
     first_secret_votes: FirstSecretVotes,
 }
 
@@ -223,6 +225,7 @@ impl MemberState {
             last_link: 0,
             extended: ExtensionSupport::default(),
             leader_lacks_keyring: false,
+            may_have_foreign_key: false,
             first_secret_votes: FirstSecretVotes::default(),
             shared,
             config,

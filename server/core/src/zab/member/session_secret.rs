@@ -8,7 +8,8 @@
 //!
 //! The keyring belongs to the history. A host that has served another one may bring a foreign keyring. If the ensemble's is in
 //! use, the leader ignores the foreign one, and the learner drops it. But a leader that is not established yet may be the one with
-//! the foreign file. So it merges the keyring of a learner that has had a leader, which ends the use, and no session.
+//! the foreign file. So it merges the keyring of a learner that has served this history with its present files, which ends the use,
+//! and no session.
 //!
 //! Clients often wait for a new or restored ensemble, and their sessions may last for years. So a leader without a key begins the
 //! use at once, if the votes show that no member has a key or objects. The leader stores its key first, and it reaches each learner
@@ -85,16 +86,18 @@ impl MemberState {
         }
 
         let tree = self.applied_tree();
-        let unapplied = self.journal.history(self.journal.applied(), self.journal.appended());
-        let opened = unapplied
+        let opened = self
+            .journal
+            .unapplied()
             .filter(|txn| matches!(txn.txn, Txn::CreateSession { .. }))
             .map(|txn| SessionId(txn.header.client_id));
         Some(tree.sessions().map(|(id, _)| id).chain(opened).filter_map(SessionTag::of).collect())
     }
 
-    /// True if this member has a key, although it has never had a leader's history.
+    /// True if this member has a key, and nothing shows that it has got that key with the leader's history.
     fn is_newcomer_with_key(&self) -> bool {
-        self.epochs.current == Epoch::ZERO && self.shared.session_secret.read().keyring.has_key()
+        (self.may_have_foreign_key || self.epochs.current == Epoch::ZERO)
+            && self.shared.session_secret.read().keyring.has_key()
     }
 
     /// `None` if the adapter has given this member no generated secret.
