@@ -143,8 +143,8 @@ impl Summary {
     /// No epoch shows whether the two are related.
     fn is_threatened_by(&self, unnamed: &Self) -> bool {
         // The files of a Java server date only the epochs after their newest snapshot, so a member that comes from Java often shares
-        // none. But it is not an epoch ahead, unless the named member has missed an election.
-        let is_ahead = unnamed.last_zxid().epoch() > self.position.0;
+        // none. But it is not an epoch ahead, unless the named member has missed all transactions of an epoch.
+        let is_ahead = unnamed.last_zxid().epoch() > self.last_zxid().epoch();
         mutate!(mutant!("files_of_java_win_by_their_epoch") => is_ahead = false);
 
         // Data may be a later state of a history that has never had a znode. But then it would win by its position, and the other
