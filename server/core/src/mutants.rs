@@ -120,6 +120,7 @@ pub const ALL: &[(&str, &str)] = &[
     ("new_host_counts_as_intact", "hosts that have run alone vote as if they had always been members"),
     ("files_of_java_win_by_their_epoch", "the files of another ensemble's Java server replace the data"),
     ("restart_forgets_rivals", "a restart ends the wait for a member with another history"),
+    ("both_halves_keep_the_name", "two halves of the former voters serve under different lists"),
     ("leader_seeks_no_rival", "a leader goes on serving beside a voter that serves a later branch"),
     ("follower_seeks_no_rival", "a voter that only a follower lists goes on alone beside the ensemble"),
     ("written_list_forgets_former_voters", "a quorum of a shorter list serves beside one of the former list"),

@@ -44,6 +44,11 @@ impl VoterSet {
         self.voters.values().all(|voter| *voter == (1, 0))
     }
 
+    /// False if no two sets of voters without a common one can each meet every quorum, as two halves do.
+    pub fn may_tie(&self) -> bool {
+        !self.is_majority() || self.voters.len().is_multiple_of(2)
+    }
+
     /// True if each quorum has one of `members`.
     pub fn meets_every_quorum(&self, members: &[ServerId]) -> bool {
         let others: Vec<ServerId> = self.voters.keys().copied().filter(|id| !members.contains(id)).collect();

@@ -8,7 +8,7 @@
 //! - Members that serve probe the voters that may not know of their leader. A leader ends its role for a rival that prevails or
 //!   serves too.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use zk_jute::election::{Notification, PeerState};
 use zk_jute::{ServerId, Zxid};
@@ -217,13 +217,22 @@ impl Peer {
     pub(super) fn renew_standing(&mut self, now: Instant) -> bool {
         let Some(own) = self.own_summary() else { return false };
         let me = self.member.my_id();
+        self.replies.expire_choices(now, VoteSettings::of(&self.member.config).report_max_age_ms);
 
         let heard =
             self.replies.summaries().filter(|(member, summary)| self.has_a_say(*member, summary, &own));
-        let mut all: Vec<(ServerId, &Summary)> = heard.chain([(me, &own)]).collect();
-        all.sort_by_key(|(member, _)| *member);
-        let own_rivals =
-            all.iter().filter(|(_, summary)| summary.is_rival_of(&own)).map(|(member, _)| *member).collect();
+        let heard: BTreeMap<ServerId, &Summary> = heard.chain([(me, &own)]).collect();
+        let summaries: Vec<&Summary> = heard.values().copied().collect();
+        let named: BTreeMap<ServerId, _> =
+            heard.iter().map(|(member, summary)| (*member, summary.named_by(&summaries))).collect();
+
+        let all: Vec<(ServerId, &Summary)> =
+            named.iter().map(|(member, summary)| (*member, &**summary)).collect();
+        let own_rivals = all
+            .iter()
+            .filter(|(_, summary)| summary.is_rival_of(&named[&me]))
+            .map(|(member, _)| *member)
+            .collect();
 
         let (standing, set_aside) =
             match choose(&Summaries { all, quorum: self.member.quorum(), place: &self.member.place() }) {
@@ -333,7 +342,7 @@ impl Peer {
         let relation =
             self.own_summary().zip(self.replies.summary_of(leader)).map(|(own, its)| own.relation_to(its));
         let has_own_files = self.doubt_of_files().is_none() && !self.vote_recovery.has_resumed;
-        self.member.may_have_foreign_key = !has_own_files || relation == Some(Relation::Foreign);
+        self.member.set_may_have_foreign_key(!has_own_files || relation == Some(Relation::Foreign));
 
         match relation {
             None | Some(Relation::Same) => {}

@@ -155,7 +155,10 @@ impl Summaries<'_> {
     /// Row 6.
     fn has_quorum_against(&self, summary: &Summary, rival: &Summary, relation: Relation) -> bool {
         let is_holder = |other: &Summary| {
-            other.is_intact && other.last_zxid() > Zxid::ZERO && !other.is_rival_of(summary)
+            // The files of a Java server do not say where they have served.
+            let belongs_here =
+                other.is_serving || other.has_served_at(self.place) || !rival.has_served_at(self.place);
+            other.is_intact && belongs_here && other.last_zxid() > Zxid::ZERO && !other.is_rival_of(summary)
         };
         let holders = Vec::from_iter(self.members_with(is_holder));
 

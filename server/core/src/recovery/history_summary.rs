@@ -1,5 +1,6 @@
 //! Which history a member has, as it tells the others in each notification, and how two such histories are related.
 
+use std::borrow::Cow;
 use std::fmt::{self, Write as _};
 
 use zk_jute::damage::LogPosition;
@@ -156,6 +157,28 @@ impl Summary {
         (is_ahead && unnamed.content != Content::Unknown)
             || would_replace(self, unnamed)
             || would_replace(unnamed, self)
+    }
+
+    /// Gives a history without a name that of a member which shows it to be a later state of a rival.
+    ///
+    /// Example: A has lost its name in epoch 5, and B has been down since epoch 3. C has the name of B, and epoch 5.
+    pub(crate) fn named_by<'a>(&'a self, all: &[&Self]) -> Cow<'a, Self> {
+        let joins = |named: &Self, rival: &Self| {
+            !rival.name().is_empty() && rival.is_rival_of(self) && !rival.is_rival_of(named)
+        };
+        let mut named =
+            all.iter().filter(|it| self.name().is_empty() && !it.name().is_empty() && !it.is_rival_of(self));
+        match named.find(|named| all.iter().any(|rival| joins(named, rival))) {
+            None => Cow::Borrowed(self),
+            Some(named) => {
+                let record = HistoryRecord {
+                    branches: named.name().to_vec(),
+                    is_pending: false,
+                    ..self.record.clone()
+                };
+                Cow::Owned(Self { record, ..self.clone() })
+            }
+        }
     }
 
     /// The form in votes and in the file `lineage`: the epoch and the zxid; the content; the sum of 1 for intact, 2 for serving and 4

@@ -175,7 +175,11 @@ impl VoterReplies {
 
 /// The summaries, for the choice between histories.
 impl VoterReplies {
-    pub(crate) fn record_summary(&mut self, from: ServerId, summary: Summary, now: Instant) {
+    pub(crate) fn record_summary(&mut self, from: ServerId, mut summary: Summary, now: Instant) {
+        // The sender's volume may have gone back too, which takes back nothing that it has seen.
+        if let Some(earlier) = self.summary_of(from).filter(|earlier| !earlier.is_rival_of(&summary)) {
+            summary.match_zxid = summary.match_zxid.max(earlier.match_zxid);
+        }
         if self.summaries.len() < SUMMARIES_MAX || self.summaries.contains_key(&from) {
             self.summaries.insert(from, (summary, Some(now)));
         }
@@ -196,6 +200,13 @@ impl VoterReplies {
 
     pub(crate) fn summary_received_at(&self, member: ServerId) -> Option<Instant> {
         self.summaries.get(&member)?.1
+    }
+
+    /// A member has a person's choice only in memory, so the choice ends when the member falls silent.
+    pub(crate) fn expire_choices(&mut self, now: Instant, max_age_ms: u64) {
+        let silent =
+            self.summaries.values_mut().filter(|(_, at)| at.is_none_or(|at| now.ms_since(at) > max_age_ms));
+        silent.for_each(|(summary, _)| summary.choice = 0);
     }
 
     pub(crate) fn forget_summary_of(&mut self, member: ServerId) {

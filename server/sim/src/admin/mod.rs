@@ -401,10 +401,7 @@ impl Admin<'_> {
             let mut said: Vec<_> =
                 members.iter().filter_map(|id| Some((*id, self.message_of(*id)?))).collect();
             said.sort_by_key(|(id, text)| {
-                (
-                    text.contains("Do what the log of that server"),
-                    std::cmp::Reverse(files::last_zxid(self.world, *id)),
-                )
+                (text.contains("Do what "), std::cmp::Reverse(files::last_zxid(self.world, *id)))
             });
             let Some((id, text)) =
                 said.first().filter(|message| followed.insert((*message).clone()) && followed.len() < 20)

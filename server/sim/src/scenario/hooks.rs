@@ -10,6 +10,14 @@ use crate::wire;
 use crate::world::World;
 
 impl World {
+    /// Removes the fingerprints of the snapshots from the file `lineage` of a stopped member.
+    pub(super) fn forget_checksums(&self, id: i64) {
+        let (disk, config) = (&self.node(id).disk, store_config(&self.options));
+        let mut lineage = zk_store::read_lineage(disk, &config);
+        lineage.snapshots.clear();
+        zk_store::Store::open(disk.clone(), config).record_lineage(&lineage);
+    }
+
     /// The last transaction of each epoch in the member's file `lineage`.
     pub(super) fn recorded_epoch_ends(&self, id: i64) -> Vec<Zxid> {
         let lineage = zk_store::read_lineage(&self.node(id).disk, &store_config(&self.options));

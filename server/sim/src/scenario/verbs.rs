@@ -2,7 +2,8 @@
 //!
 //! - members: `start ...` (first line, see `start.rs`), `elect N`, `drain N`, `stop N..`, `crash N.. [torn]`,
 //!   `restart N..`, `pause N.. for MS`, `wipe N [autocreate]`, `shed N` (it sends its clients away), `lose N PATH` (its tree lacks a write), `change-acl N PATH`,
-//!   `forget-lineage N` (as if another server had written its files), `accept-loss` (from now on, trees may differ from the history),
+//!   `forget-lineage N` (as if another server had written its files), `forget-checksums N`
+//!   (as if another server had written its snapshots), `accept-loss` (from now on, trees may differ from the history),
 //!   `accept-second-history` (a person gives up writes, so the oracles that know one history stop),
 //!   `plain N` (its next start lacks the extensions of ClickHouse Keeper), `ask N ACTION` (an admin action; see `admin_actions.rs`)
 //! - clients: `session S at N [timeout MS | proxy]`, `watch S PATH [persistent]`,
@@ -62,6 +63,7 @@ impl Player {
             | "lose"
             | "change-acl"
             | "forget-lineage"
+            | "forget-checksums"
             | "accept-loss"
             | "accept-second-history"
             | "ask" => self.member_verb(verb, rest, later),
@@ -116,6 +118,7 @@ impl Player {
             ("forget-lineage", [member]) => {
                 id(member).map(|id| self.world.node(id).disk.delete(&format!("{DATA_DIR}/version-2/lineage")))
             }
+            ("forget-checksums", [member]) => id(member).map(|id| self.world.forget_checksums(id)),
             ("accept-loss", []) => {
                 self.world.oracles.damaged.extend(self.world.options.machines());
                 Ok(())

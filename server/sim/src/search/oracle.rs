@@ -232,10 +232,11 @@ impl Ledger {
         });
         let has_waited_for_it =
             group.members.iter().any(|member| hosts.of(member).directory.awaited >> write & 1 == 1);
-        if !witnesses.is_empty() || has_waited_for_it {
+        let with_java_files = group.members.filter(|member| hosts.of(member).directory.is_of_java);
+        if !witnesses.is_empty() || (has_waited_for_it && with_java_files != group.members) {
             return None;
         }
-        if group.members.iter().any(|member| hosts.of(member).directory.is_of_java) {
+        if !with_java_files.is_empty() {
             return Some(UnobservableFault::JavaFilesReturn);
         }
 

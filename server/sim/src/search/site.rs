@@ -207,6 +207,8 @@ impl<'a> Site<'a> {
         let restarted = self.running() & HostSet::of(host);
         self.stop(restarted);
         change(self.host(host));
+        // The last words of a server were about its former files and list.
+        self.world.node_mut(host).halted = None;
         self.start(restarted);
     }
 

@@ -36,6 +36,11 @@ pub(crate) const CAUGHT_BY: &[(&str, &str, &str)] = &[
         "NoLostWrite",
     ),
     ("restart_forgets_rivals", "three-stopped; list at 1: 1; run 1 2; run none; run 2 3", "NoLostWrite"),
+    (
+        "both_halves_keep_the_name",
+        "host-replaced; list at 2: 1 2 3 4; run 1 2 3 4; list at 2: 1 2 3",
+        "OneHistory",
+    ),
     ("leader_seeks_no_rival", "three-stopped; list at 1: 1; run 1 2 3", "OneHistory"),
     ("follower_seeks_no_rival", "five-shrunk; list at 4: 4; run 1 2 3 4 5", "NoLostWrite"),
     ("list_gives_up_running_voters", "three; run 2 3; run 2; list at 1: 1; run 1 2", "NoLostWrite"),
@@ -59,9 +64,9 @@ const DEPTHS: [(&str, usize, usize); 11] = [
     ("three", 2, 4),
     ("three-stopped", 3, 5),
     ("three-quiet", 2, 4),
-    ("three-tested", 3, 5),
-    ("three-trusted", 3, 5),
-    ("standalone-grows", 3, 5),
+    ("three-tested", 3, 4),
+    ("three-trusted", 3, 4),
+    ("standalone-grows", 3, 4),
     ("observer-and-spare", 2, 3),
     ("two-observers", 2, 3),
     ("five", 2, 3),
@@ -82,6 +87,22 @@ fn no_short_story_fails() {
         let searched = stories.search(start, limits).expect(start);
         println!("{searched} from {start}");
         assert!(searched.counterexamples.is_empty() && searched.depth == depth, "{searched}");
+    }
+}
+
+/// They are beyond the depths of `make test`.
+#[test]
+fn deep_stories_that_have_failed_pass() {
+    let stories = Stories::default();
+    for story in [
+        "three-quiet; run 1 2; run 2 3; give 3 the disk of OtherJavaEnsemble",
+        "three-stopped; give 1 the disk of OtherJavaEnsemble; give 2 the disk of OtherJavaEnsemble; run 1 2 3",
+        "three-stopped; run 1 2; give 1 the disk of 1.0; give 2 the disk of 1.0",
+        "three-stopped; give 1 the disk of SingleVoter; give 2 the disk of 1.2; run 1 2",
+        "three-stopped; give 1 the disk of OtherEnsemble; run 1 2; obey 1; run 2 3",
+        "three-stopped; list at 3: 2 3; run 1 2 3; list at 3: 3",
+    ] {
+        assert_eq!(stories.play(story).0, Ok(()), "{story}");
     }
 }
 

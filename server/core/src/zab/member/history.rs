@@ -10,7 +10,7 @@ use zk_jute::txn::Txn;
 
 use super::{Ctx, MemberState};
 use crate::admin_actions::Marker;
-use crate::config::QuorumVerifier;
+use crate::config::{HostPort, QuorumVerifier};
 use crate::effect::{Observation, PersistOp};
 use crate::mutants::{mutant, mutate};
 use crate::recovery::history_summary::Content;
@@ -18,16 +18,20 @@ use crate::recovery::history_summary::Content;
 const FILES_OF_A_MEMBER: &str = "these files come from a member of an ensemble, and this server runs standalone. If that is a mistake, stop it \
      and put the server.N lines back: the ensemble will not have the writes that it accepts";
 
+fn place_at<'a>(addresses: impl Iterator<Item = &'a HostPort>) -> Place {
+    // Many ensembles have a wildcard in the line of the member itself.
+    let addresses = addresses.filter(|address| !address.is_wildcard());
+    Place {
+        addresses: addresses.map(|address| crc32fast::hash(address.to_string().as_bytes())).collect(),
+        ..Place::default()
+    }
+}
+
 impl MemberState {
     /// Where this member runs now.
     pub(crate) fn place(&self) -> Place {
-        let checksum = |text: &str| crc32fast::hash(text.as_bytes());
-        // Many ensembles have a wildcard in the line of the member itself.
-        let addresses = self.members.committed.quorum_addresses().filter(|address| !address.is_wildcard());
-        Place {
-            addresses: addresses.map(|address| checksum(&address.to_string())).collect(),
-            ensemble_ids: self.config.ensemble_ids.iter().map(|id| checksum(id)).collect(),
-        }
+        let ensemble_ids = self.config.ensemble_ids.iter().map(|id| crc32fast::hash(id.as_bytes())).collect();
+        Place { ensemble_ids, ..place_at(self.members.committed.quorum_addresses()) }
     }
 
     pub(crate) fn content(&self) -> Content {
@@ -56,10 +60,17 @@ impl MemberState {
         };
 
         // A start script has let this host lead alone before it knew the others.
-        let has_led_alone = !self.members.committed.is_from_reconfig()
+        let is_written = !self.members.committed.is_from_reconfig();
+        let has_led_alone = is_written
             && !self.quorum.is_quorum_of_committed(last_voters.weighted())
             && self.content() != Content::Data;
-        has_led_alone || !record.place.fits(&self.place())
+        // A disk may have been cloned for a new member. An observer that becomes a voter was on its own list.
+        let own_addresses =
+            self.members.committed.line(self.my_id()).into_iter().flat_map(|line| &line.quorum);
+        let is_clone = is_written
+            && !last_voters.voters.contains_key(&self.my_id())
+            && !record.place.fits(&place_at(own_addresses));
+        has_led_alone || is_clone || !record.place.fits(&self.place())
     }
 
     /// Makes the quorums those of the present members. If a person has written another list than that of the last leader, they
@@ -108,11 +119,18 @@ impl Ctx<'_> {
         if last == Zxid::ZERO && record.voter_sets.is_empty() {
             record = HistoryRecord::default();
         }
-        if is_decided || record.branches.is_empty() || self.member.is_new_here() {
+
+        // Half of four voters have each commit, so they may go on under a new list. But so may the other half, under another one.
+        let voters = self.member.members.committed.voter_set();
+        let is_written = !self.member.members.committed.is_from_reconfig();
+        let may_have_twin =
+            is_written && record.voter_sets.iter().any(|former| *former != voters && former.may_tie());
+        mutate!(mutant!("both_halves_keep_the_name") => may_have_twin = false);
+        if is_decided || may_have_twin || record.branches.is_empty() || self.member.is_new_here() {
             record.branch(self.new_branch_id(), last);
         }
 
-        record.add_voters(self.member.members.committed.voter_set());
+        record.add_voters(voters);
         self.member.set_history_record(record);
         self.store_history_record();
     }

@@ -94,6 +94,10 @@ impl MemberState {
         Some(tree.sessions().map(|(id, _)| id).chain(opened).filter_map(SessionTag::of).collect())
     }
 
+    pub(crate) const fn set_may_have_foreign_key(&mut self, may_have: bool) {
+        self.may_have_foreign_key = may_have;
+    }
+
     /// True if this member has a key, and nothing shows that it has got that key with the leader's history.
     fn is_newcomer_with_key(&self) -> bool {
         (self.may_have_foreign_key || self.epochs.current == Epoch::ZERO)
