@@ -5518,13 +5518,6 @@ spec:
                       format: date-time
                       nullable: true
                       type: string
-                    purgedAt:
-                      description: |-
-                        When the operator last asked the member to remove old logs and snapshots. Internal to the operator: it waits between two
-                        such requests.
-                      format: date-time
-                      nullable: true
-                      type: string
                     restarts:
                       default: 0
                       description: >-

@@ -44,19 +44,23 @@ pub fn print(config: &Config, as_json: bool, out: &mut dyn Write) -> anyhow::Res
         // Best effort: the answer counts, also without standard error.
         let _ = writeln!(io::stderr(), "warning: {}", overruled.text);
     }
+    // Only the server's user can ask for this.
+    let state = mode.as_ref().ok().and_then(|_| public_state(config).ok()?.ok());
+    let disk_warning = state.as_ref().and_then(|state| state.disk_warning.as_ref());
+    if let Some(warning) = disk_warning {
+        let _ = writeln!(io::stderr(), "warning: {warning}");
+    }
     if as_json {
         let (name, error) = (
             mode.as_ref().ok().map(|line| &line[MODE.len()..]),
             mode.as_ref().err().map(|error| format!("{error:#}")),
         );
-        // Only the server's user can ask for this.
-        let state = name.and_then(|_| public_state(config).ok()?.ok());
         let answer = json!({
             "host": host,
             "port": address.port,
             "tls": secure,
             "mode": name,
-            "secret_session_passwords": state.map(|state| state.secret_session_passwords),
+            "secret_session_passwords": state.as_ref().map(|state| state.secret_session_passwords),
             "error": error,
         });
         writeln!(out, "{answer}")?;

@@ -63,17 +63,17 @@ mod tests {
 
     use super::*;
 
-    fn purge(id: u64) -> StepKey {
-        Step::Purge { member: MemberId(id), reason: String::new() }.key()
+    fn resync(id: u64) -> StepKey {
+        Step::Resync { member: MemberId(id), reason: String::new() }.key()
     }
 
     #[test]
     fn an_unchanged_result_is_reported_once_and_again_when_the_step_comes_back() {
         let (mut retries, now) = (Retries::default(), Instant::now());
-        let new = |retries: &mut Retries, id, note| retries.record(purge(id), note, false, now);
+        let new = |retries: &mut Retries, id, note| retries.record(resync(id), note, false, now);
         assert!(new(&mut retries, 1, "done") && !new(&mut retries, 1, "done"));
         assert!(new(&mut retries, 2, "done") && new(&mut retries, 1, "done otherwise"));
-        retries.retain(|step| step == purge(2));
+        retries.retain(|step| step == resync(2));
         assert!(new(&mut retries, 1, "done otherwise") && !new(&mut retries, 2, "done"));
     }
 
@@ -83,16 +83,16 @@ mod tests {
         let (mut retries, mut now) = (Retries::default(), Instant::now());
         let mut pauses = Vec::new();
         for _ in 0..7 {
-            retries.record(purge(1), "refused", true, now);
+            retries.record(resync(1), "refused", true, now);
             let before = now;
-            while retries.waits(purge(1), now).is_some() {
+            while retries.waits(resync(1), now).is_some() {
                 now += Duration::from_secs(1);
             }
             pauses.push(now.duration_since(before).as_secs());
         }
         assert_eq!(pauses, [1, 2, 4, 8, 16, 30, 30]);
-        assert_eq!(retries.refusals(purge(1)), 7);
-        retries.record(purge(1), "done", false, now);
-        assert_eq!((retries.waits(purge(1), now), retries.refusals(purge(1))), (None, 0));
+        assert_eq!(retries.refusals(resync(1)), 7);
+        retries.record(resync(1), "done", false, now);
+        assert_eq!((retries.waits(resync(1), now), retries.refusals(resync(1))), (None, 0));
     }
 }

@@ -538,10 +538,6 @@ pub struct MemberStatus {
     /// The progress of the member's latest resync, in which it replaces its data with the leader's.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub resync: Option<String>,
-    /// When the operator last asked the member to remove old logs and snapshots. Internal to the operator: it waits between two
-    /// such requests.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub purged_at: Option<Time>,
     /// How often the member's process has ended unexpectedly since the operator last started it.
     pub restarts: i32,
     /// When the member's process last ended, if it was killed for lack of memory.

@@ -66,8 +66,8 @@ pub use k8s_openapi::jiff::Timestamp;
 pub use zk_crd::Phase;
 use zk_crd::{ZkEnsemble, ZkEnsembleStatus};
 pub use zk_member_api::{
-    Digest, DiskState, MemberData, MemoryStatus, ReloadStatus, ResyncPhase, ResyncReport, Role, SelfCheck,
-    Zxid,
+    Digest, DiskShortage, DiskState, MemberData, MemoryStatus, ReloadStatus, ResyncPhase, ResyncReport, Role,
+    SelfCheck, Zxid,
 };
 
 pub use self::held_template::HeldTemplate;

@@ -62,8 +62,6 @@ pub enum Step {
     Move { member: MemberId, uid: String, reason: String },
     /// Let the scheduler choose another node than `node` for the member's PVCs that have no volume yet. Its pod stays.
     Reschedule { member: MemberId, node: String },
-    /// Ask a member to remove the logs and snapshots that it does not need.
-    Purge { member: MemberId, reason: String },
     /// Tell a member whether it may replace damaged data without a [`Self::Resync`].
     /// With `alone`, it may do so if no such step comes, because the operator may be away when the damage shows.
     AllowSelfRepair { member: MemberId, alone: bool },
@@ -123,7 +121,6 @@ impl Step {
             Self::Replace { .. } => "replace",
             Self::Move { .. } => "move",
             Self::Reschedule { .. } => "reschedule",
-            Self::Purge { .. } => "purge",
             Self::AllowSelfRepair { .. } => "heal",
             Self::Zone { .. } => "zone",
             Self::Expand { .. } => "expand",
@@ -150,7 +147,6 @@ impl Step {
             | Self::Replace { member, .. }
             | Self::Move { member, .. }
             | Self::Reschedule { member, .. }
-            | Self::Purge { member, .. }
             | Self::AllowSelfRepair { member, .. }
             | Self::Zone { member, .. }
             | Self::Expand { member, .. } => Some(*member),
@@ -169,8 +165,7 @@ impl Step {
             | Self::Fence { reason, .. }
             | Self::Unfence { reason, .. }
             | Self::Trust { reason, .. }
-            | Self::Resync { reason, .. }
-            | Self::Purge { reason, .. } => format!("{} {pod}: {reason}", self.kind()),
+            | Self::Resync { reason, .. } => format!("{} {pod}: {reason}", self.kind()),
             Self::Resign { successor, reason, .. } => {
                 format!("hand over from {pod} to {}: {reason}", names.of(*successor))
             }

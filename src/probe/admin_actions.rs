@@ -39,7 +39,6 @@ pub fn action_for(step: &Step) -> Option<(MemberId, AdminAction)> {
         Step::Promote { member, members, version } => {
             (*member, AdminAction::Promote { members: members.clone(), version: *version })
         }
-        Step::Purge { member, .. } => (*member, AdminAction::Purge {}),
         Step::AllowSelfRepair { member, alone } => (*member, AdminAction::Heal { alone: *alone }),
         Step::Zone { member, zone } => (*member, AdminAction::Zone { name: zone.clone() }),
         Step::Record { .. }

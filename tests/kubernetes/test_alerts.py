@@ -1,6 +1,9 @@
 """Real faults make the chart's alerts fire in a real Prometheus, and the fix of the runbook ends each alert."""
 
+import contextlib
 import re
+import threading
+from concurrent.futures import ThreadPoolExecutor
 from urllib.request import urlopen
 
 import pytest
@@ -113,6 +116,55 @@ def test_disks_that_fill_up_alert_until_the_user_grows_the_volumes(operator, nam
         zk.create("/more", b"data")
     assert zoo.condition("StorageHealthy")["status"] == "True"
     story.assert_pages_ended()
+
+
+@contextlib.contextmanager
+def reading(address, path):
+    """Reads all the time, and demands that each read succeeds."""
+    has_ended = threading.Event()
+
+    def read(zk):
+        while not has_ended.wait(0.05):
+            zk.get_async(path).get(timeout=10)
+
+    with client(address) as zk, ThreadPoolExecutor(1) as pool:
+        reads = pool.submit(read, zk)
+        try:
+            yield
+        finally:
+            has_ended.set()
+        reads.result()
+
+
+@pytest.mark.parametrize("case", ["one-volume", "log-volume", "one-down"])
+def test_a_leak_alerts_until_the_user_deletes_it(operator, namespace, prometheus, tmp_path, case):
+    storage = {"log": {"size": "128Mi"}} if case == "log-volume" else {}
+    zoo = ZkEnsemble(namespace, storage=storage).apply().wait_rolled_out()
+    page, alerts = Runbook(zoo, tmp_path), ("DiskPressure", "WritesRefused")
+    prometheus.wait_silent(*alerts)
+    if case == "one-down":
+        namespace.zk("fence", "zoo", down := zoo.follower())
+        wait_until(lambda: any(member.get("fenced") for member in zoo.status()["members"]), 60, "the member is out", pause_s=0.5)
+
+    leader = f"{zoo.pods()[zoo.leader()]['status']['podIP']}:2181"
+    with client(leader) as zk, reading(leader, "/"):
+        zk.create("/leak")
+        with pytest.raises(SystemZookeeperError):
+            for _ in range(100_000):
+                zk.create("/leak/entry-", bytes(20_000), sequence=True)
+        assert prometheus.wait_firing("WritesRefused")["resource"] == "disk"
+
+        status = " ".join(namespace.zk("status", "zoo").split())
+        assert "refuses new data" in status and "the znodes are as large as its snapshots allow" in status, status
+        page.expect("WritesRefused", "zk du", "/leak")
+        zk.delete("/leak", recursive=True)
+        prometheus.wait_silent(*alerts)
+        zk.create("/more", b"data")
+
+    if case == "one-down":
+        namespace.zk("unfence", "zoo", down)
+    zoo.wait_rolled_out()
+    assert {zoo.served_by(pod, "/more") for pod in zoo.pods()} == {b"data"} and not any(zoo.status()["members"][n]["restarts"] for n in range(3))
 
 
 def test_a_leader_with_wrong_data_is_repaired_and_pages_no_person(operator, namespace, story):

@@ -119,7 +119,7 @@ def test_a_leader_whose_disk_is_full_and_cannot_grow_hands_over_and_comes_back_w
         assert f"{leader} " in zoo.wait_reason("StorageHealthy", "DiskPressure")
         wait_until(lambda: zoo.leader() not in (None, leader), 90, "another one leads", pause_s=0.5)
         wait_writes(writers, 100)
-        assert {"DiskPressure", "MemberPurged"} <= set(namespace.reasons("zoo"))
+        assert "DiskPressure" in namespace.reasons("zoo")
         volume.empty()
         wait_until(lambda: zoo.condition("StorageHealthy")["status"] == "True", 90, "room again", pause_s=0.5)
         zoo.wait_rolled_out()

@@ -11,11 +11,13 @@ impl<Id> ServerStatus<Id> {
         matches!(self.role, Role::Leader | Role::Standalone)
     }
 
-    /// The used share of the data disk, from 0 to 100. None until the member has measured its disk.
+    /// The used share of the data disk, from 0 to 100, or the share that the znodes have of their limit, if that is nearer. None
+    /// until the member has measured its disk.
     #[must_use]
     pub fn disk_used_percent(&self) -> Option<u64> {
         let (free, total) = (self.disk_free_bytes, self.disk_total_bytes);
-        (total > 0).then(|| 100 - (free.min(total) / (total / 100).max(1)).min(100))
+        let of_data = self.disk_shortage.as_ref().and_then(|shortage| shortage.data_percent).unwrap_or(0);
+        (total > 0).then(|| (100 - (free.min(total) / (total / 100).max(1)).min(100)).max(of_data.min(100)))
     }
 
     /// How full the data disk is. If the state is unknown, less than a twentieth and less than 1 GiB of

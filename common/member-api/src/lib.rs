@@ -7,6 +7,7 @@
 
 mod action;
 mod chroot;
+mod disk_shortage;
 pub mod elections;
 mod health;
 pub mod insight;
@@ -28,6 +29,7 @@ pub use chroot::{
     AclEntry, ApplicationLimits, Chroot, ChrootAnswer, ChrootRecord, ChrootRequest, ChrootState, Claimant,
     HeldPath, Holder, PREVIOUS_PASSWORD_SECONDS, PasswordState, Reclaim, Share,
 };
+pub use disk_shortage::DiskShortage;
 pub use member_data::MemberData;
 pub use reconfig::{ListItem, TextOrList, Version};
 pub use reload::ReloadStatus;

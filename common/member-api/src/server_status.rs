@@ -76,6 +76,9 @@ pub struct ServerStatus<Id = i64> {
     pub disk_full: bool,
     /// How full the data disk is.
     pub disk_state: DiskState,
+    /// What takes the space, while it is low or critical.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disk_shortage: Option<crate::DiskShortage>,
     /// Whether it keeps reserved space, so that it can write epoch files on a full disk.
     pub disk_reserve: bool,
     /// Whether it leads, and each quorum needs a follower whose disk is full.

@@ -326,6 +326,8 @@ pub enum Observation {
     },
     /// Only with [`crate::config::Rules::audit`].
     Audited(Box<AuditReport>),
+    /// The headroom of this member's disk has changed.
+    DiskHeadroom(Box<crate::space::DiskReport>),
     /// The leader has begun or ended to refuse writes that add data, because each quorum needs a follower with a full disk.
     QuorumDiskGuard {
         full: bool,

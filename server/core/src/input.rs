@@ -48,8 +48,6 @@ pub enum Input {
     Drain,
     /// An admin action. The answer is [`crate::Effect::ActionDone`], unless the process ends before.
     Action { id: ActionId, action: AdminAction },
-    /// The free space on the disk has crossed a threshold.
-    Headroom(DiskHeadroom),
     /// The volumes were measured.
     Space(Box<DiskSpace>),
     /// The bytes of the process in memory, without the pages of files.

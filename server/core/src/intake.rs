@@ -57,8 +57,7 @@ impl InputPriority {
             | Input::Action { .. }
             | Input::Space(_)
             | Input::Resident(_)
-            | Input::Resized(_)
-            | Input::Headroom(_) => Self::First,
+            | Input::Resized(_) => Self::First,
         }
     }
 

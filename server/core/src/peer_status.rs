@@ -10,6 +10,7 @@ pub use crate::recovery::divergence::SuspectedDivergence;
 pub use crate::recovery::resync::{Resync, ResyncPhase};
 pub use crate::role::Role;
 use crate::session::Expiries;
+use crate::space::{DiskHeadroom, DiskReport};
 
 /// A learner as its leader or observer master sees it.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -123,6 +124,16 @@ pub struct PeerStatus {
     pub memory_full: bool,
     /// It leads, and refuses writes that add data because each quorum needs a follower with a full disk.
     pub quorum_disk_full: bool,
+    /// It orders the writes, and refuses those that add data because of its own disk or those of a quorum.
+    pub refuses_for_disk: bool,
+    /// The last measurement of its volumes.
+    pub disk: Option<Box<DiskReport>>,
     /// It takes no clients, and its disk was far behind when it last had a leader.
     pub disk_slow: bool,
+}
+
+impl PeerStatus {
+    pub fn disk_headroom(&self) -> DiskHeadroom {
+        self.disk.as_deref().map(DiskReport::headroom).unwrap_or_default()
+    }
 }

@@ -78,7 +78,7 @@ pub struct Shared {
     interruptions: AtomicU64,
     /// See [`Self::snapshot_bytes`]. 0 while it is unknown.
     snapshot_bytes: AtomicU64,
-    /// Free space is below `disk.criticalBytes`: here, or at a follower that this leader needs for a quorum.
+    /// The disk takes no write that adds data: here, or at a follower that this leader needs for a quorum.
     pub(crate) disk_full: AtomicBool,
 }
 

@@ -1,7 +1,12 @@
-//! What follows from the space on the volumes: when it is low, when old files go, and how long a log may grow.
+//! What follows from the space on the volumes: how large the data may grow, when space is low, and how long a log may get.
 //!
-//! A purge keeps `retain` snapshots and all logs after the oldest. So the log between two snapshots gets a share of the
-//! free space. The share shrinks as the volume fills, until each snapshot frees as much as the next log takes.
+//! Old files go only after a new snapshot. So a member can free space only while the next snapshot fits beside the last ones, and
+//! it refuses growth before that ends. Deletes then always have a way back.
+//!
+//! A purge keeps all logs after the oldest snapshot. So the log between two snapshots gets a share of the free space. The share
+//! shrinks as the volume fills, until each snapshot frees as much as the next log takes.
+
+use crate::mutants::mutant;
 
 /// The default limit for low space: a tenth of the volume, and at most 2 GiB.
 const LOW_SHARE: u64 = 10;
@@ -9,9 +14,6 @@ const LOW_MOST: u64 = 2 << 30;
 /// The default limit for critical space: a fortieth of the volume, and at most 256 MiB.
 const CRITICAL_SHARE: u64 = 40;
 const CRITICAL_MOST: u64 = 256 << 20;
-/// A purge begins this much before the space is low: a fifth of the volume, and at most 2 GiB.
-const LEAD_SHARE: u64 = 5;
-const LEAD_MOST: u64 = 2 << 30;
 /// The shortest log between two snapshots, so that a volume with other files causes no snapshot for each write: a
 /// quarter of a snapshot, and a 256th of the volume up to 16 MiB.
 const SNAPSHOT_PER_LOG: u64 = 4;
@@ -19,10 +21,20 @@ const SHORTEST_SHARE: u64 = 256;
 const SHORTEST_MOST: u64 = 16 << 20;
 /// A snapshot leaves this part of the critical space to the log, or its own size if that is less.
 const LEFT_TO_LOG: u64 = 8;
+/// A snapshot begins a new log, which at once reserves less than this part of the free space, and a block.
+const PADDING_SHARE: u64 = 32;
+const PADDING_LEAST: u64 = 4096;
 /// Snapshots after which a start needs no earlier file. The first one closes the log, and that log may end after it.
 const REPAIRS: u64 = 4;
+/// The data must fit so often: in two verified snapshots, and in the next.
+const SNAPSHOT_COPIES: u64 = 3;
+/// Their three or four logs have up to half a snapshot each.
+const LOG_COPIES: u64 = 2;
+/// From so many percent of its limit on, the data makes the headroom low.
+const DATA_LOW_PERCENT: u64 = 80;
+/// Data that has reached a limit must shrink by this part of it, so that the state does not change with each write.
+const DATA_RESUME_SHARE: u64 = 32;
 
-/// The free space on the disk that holds the data, as the configuration judges it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Debug)]
 pub enum DiskHeadroom {
     #[default]
@@ -60,12 +72,18 @@ pub struct DiskSpace {
     /// The volumes of `dataLogDir` and `dataDir`.
     pub logs: Volume,
     pub snapshots: Volume,
+    pub is_one_volume: bool,
     /// Bytes of the member's files.
     pub log_bytes: u64,
     pub snapshot_bytes: u64,
     pub newest_snapshot_bytes: u64,
+    /// What is there of snapshots that are being written or received.
+    pub unfinished_bytes: u64,
     pub snapshot_count: u64,
-    /// `disk.lowBytes` and `disk.criticalBytes`; `None` for the default. If both are 0, no file goes for lack of space.
+    pub is_compressed: bool,
+    /// A purge reads snapshots, and will then remove files.
+    pub is_purging: bool,
+    /// `disk.lowBytes` and `disk.criticalBytes`; `None` for the default.
     pub low: Option<u64>,
     pub critical: Option<u64>,
     /// `autopurge.snapRetainCount`.
@@ -74,12 +92,44 @@ pub struct DiskSpace {
     pub damaged_periods: u64,
 }
 
+/// A measurement, and what it means for the data.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct DiskReport {
+    pub space: DiskSpace,
+    /// [`crate::tree::DataTree::snapshot_bytes`], and the headroom that [`DiskSpace::data_max`] leaves it.
+    pub data_bytes: u64,
+    pub for_data: DiskHeadroom,
+    /// By the free space of each volume.
+    pub for_logs: DiskHeadroom,
+    pub for_snapshots: DiskHeadroom,
+}
+
+impl DiskReport {
+    pub fn headroom(&self) -> DiskHeadroom {
+        self.by_free_space().max(self.for_data)
+    }
+
+    pub fn by_free_space(&self) -> DiskHeadroom {
+        self.for_logs.max(self.for_snapshots)
+    }
+
+    /// True if `dataLogDir` has less headroom than `dataDir`.
+    pub fn is_about_logs(&self) -> bool {
+        self.for_logs > self.for_snapshots.max(self.for_data)
+    }
+
+    /// The volume with the least headroom.
+    pub fn volume(&self) -> Volume {
+        if self.is_about_logs() { self.space.logs } else { self.space.snapshots }
+    }
+}
+
 /// What the space allows a tree of a given size.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct DiskBudget {
     /// Bytes of transactions after which a snapshot is due.
     pub log: u64,
-    /// The snapshots fit that must be written before a purge can remove one.
+    /// The snapshots fit that must be written before a purge can remove the present log.
     pub fits: bool,
     /// The snapshots that replace all retained files, if one is damaged, or if space is low and they are larger than they must be.
     pub renewals: u64,
@@ -91,100 +141,154 @@ impl DiskBudget {
 }
 
 impl DiskSpace {
-    /// The state of the worse volume. A state improves only when the free space is a quarter above its limit, so that
-    /// it does not change with every write.
-    pub fn headroom(&self, before: DiskHeadroom) -> DiskHeadroom {
-        let within = |limit: fn(&Self, Volume) -> u64, headroom: DiskHeadroom| {
-            [self.logs, self.snapshots].into_iter().any(|volume| {
-                let limit = limit(self, volume);
-                volume.free < if before >= headroom { limit.saturating_add(limit / 4) } else { limit }
-            })
-        };
-        if within(Self::critical_of, DiskHeadroom::Critical) {
-            DiskHeadroom::Critical
-        } else if within(Self::low_of, DiskHeadroom::Low) {
-            DiskHeadroom::Low
-        } else {
-            DiskHeadroom::Enough
+    /// A new member on one volume, with the default settings.
+    pub const fn on(volume: Volume) -> Self {
+        Self {
+            logs: volume,
+            snapshots: volume,
+            is_one_volume: true,
+            log_bytes: 0,
+            snapshot_bytes: 0,
+            newest_snapshot_bytes: 0,
+            unfinished_bytes: 0,
+            snapshot_count: 0,
+            is_compressed: false,
+            is_purging: false,
+            low: None,
+            critical: None,
+            retain: 3,
+            damaged_periods: 0,
         }
     }
 
-    /// True if old files must go now, whatever `autopurge.purgeInterval` says.
-    pub fn wants_purge(&self) -> bool {
-        self.purge_thresholds().iter().any(|(volume, threshold)| volume.free < *threshold)
+    /// True if both settings are 0. The member then removes no file and refuses no write for lack of space.
+    pub fn is_ignored(&self) -> bool {
+        self.low_of(self.snapshots) == 0
     }
 
-    /// True if an installation that writes so many bytes leaves the critical space free, or if no file goes for lack of space.
-    pub fn has_headroom_to_install(&self, snapshot: u64, log: u64) -> bool {
-        let beside = if self.is_one_volume() { log } else { 0 };
-        [(self.logs, log), (self.snapshots, snapshot.saturating_add(beside))].into_iter().all(
-            |(volume, bytes)| {
-                self.low_of(volume) == 0 || volume.free >= bytes.saturating_add(self.critical_of(volume))
-            },
-        )
-    }
-
-    /// The bytes that giving up the oldest snapshot must free on its volume, if the next one would not leave the critical space free.
-    /// 0 if it would, or if no file goes for lack of space. `tree` is [`Shared::snapshot_bytes`](crate::Shared::snapshot_bytes).
-    pub fn bytes_in_way_of_snapshots(&self, tree: Option<u64>) -> u64 {
-        // The tree may have shrunk since the newest snapshot, and its estimate ignores compression.
-        let next = self.newest_snapshot_bytes.min(tree.unwrap_or(u64::MAX));
-        let lacking = |snapshots: u64| {
-            let needed = next.saturating_mul(snapshots).saturating_add(self.critical_of(self.snapshots));
-            needed.saturating_sub(self.snapshots.free)
+    /// A state improves only well above its limit, so that it does not change with every write.
+    pub fn judge(&self, data_bytes: u64, before: Option<&DiskReport>) -> DiskReport {
+        let worst = |is_within: &dyn Fn(DiskHeadroom) -> bool| {
+            [DiskHeadroom::Critical, DiskHeadroom::Low]
+                .into_iter()
+                .find(|headroom| is_within(*headroom))
+                .unwrap_or_default()
         };
-
-        // Without the oldest snapshot, the next purge needs two new ones.
-        if self.low_of(self.snapshots) == 0 || lacking(1) == 0 { 0 } else { lacking(2) }
-    }
-
-    /// True if a history that has its first snapshot, of `snapshot` bytes, has space for those that follow before a purge.
-    pub fn has_headroom_for_history(&self, snapshot: u64) -> bool {
-        let newest_snapshot_bytes = self.retain.saturating_mul(snapshot);
-        !Self { newest_snapshot_bytes, ..*self }.wants_purge()
-    }
-
-    /// True if a purge that began at `before` has freed enough: half of each volume that was short. The other old files
-    /// stay for backups and for users who turned the periodic purge off.
-    pub fn relieves(&self, before: &Self) -> bool {
-        // With a loop over both volumes, builds in two folders differed here. A release must be reproducible.
-        let is_relieved = |(now, threshold): (Volume, u64), then: Volume| {
-            then.free >= threshold || now.free >= threshold.max(now.total / 2)
+        let of_volume = |volume: Volume, before: Option<DiskHeadroom>| {
+            worst(&|headroom| {
+                let limit = if headroom == DiskHeadroom::Critical {
+                    self.critical_of(volume)
+                } else {
+                    self.low_of(volume)
+                };
+                volume.free < if before >= Some(headroom) { limit.saturating_add(limit / 4) } else { limit }
+            })
         };
-        let [logs, snapshots] = self.purge_thresholds();
-        is_relieved(logs, before.logs) && is_relieved(snapshots, before.snapshots)
+        let for_data = worst(&|headroom| {
+            let limit = if headroom == DiskHeadroom::Critical {
+                self.data_max()
+            } else {
+                self.data_max() / 100 * DATA_LOW_PERCENT
+            };
+            data_bytes
+                > if before.is_some_and(|it| it.for_data >= headroom) {
+                    limit - limit / DATA_RESUME_SHARE
+                } else {
+                    limit
+                }
+        });
+
+        DiskReport {
+            space: *self,
+            data_bytes,
+            for_data,
+            for_logs: of_volume(self.logs, before.map(|it| it.for_logs)),
+            for_snapshots: of_volume(self.snapshots, before.map(|it| it.for_snapshots)),
+        }
     }
 
-    /// True if writes may soon have to wait for a snapshot.
-    pub fn is_tight(&self) -> bool {
-        self.logs.free < LOW_MOST || self.wants_purge()
+    /// The largest [data](DiskReport::data_bytes) with which snapshots and purges can go on for ever.
+    pub fn data_max(&self) -> u64 {
+        if self.is_ignored() || mutant!("data_grows_until_the_disk_is_full") {
+            u64::MAX
+        } else {
+            self.usable() / self.copies()
+        }
+    }
+
+    /// The bytes that other files would have to free, so that data of this size leaves enough headroom.
+    pub fn missing_for(&self, data_bytes: u64) -> u64 {
+        (data_bytes.saturating_mul(self.copies() * 100) / DATA_LOW_PERCENT).saturating_sub(self.usable())
+    }
+
+    const fn copies(&self) -> u64 {
+        SNAPSHOT_COPIES + if self.is_one_volume { LOG_COPIES } else { 0 }
+    }
+
+    /// The part of the snapshots' volume that other files leave to the history in use.
+    pub fn usable(&self) -> u64 {
+        let own =
+            self.snapshot_bytes + self.unfinished_bytes + if self.is_one_volume { self.log_bytes } else { 0 };
+        self.snapshots.free.saturating_add(own).saturating_sub(self.critical_of(self.snapshots))
+    }
+
+    /// The size of a snapshot of such data. Only the last one shows what compression makes of it.
+    pub fn next_snapshot(&self, data_bytes: u64) -> u64 {
+        if self.is_compressed { data_bytes.min(self.newest_snapshot_bytes) } else { data_bytes }
+    }
+
+    /// The free bytes without which no snapshot of this size begins.
+    pub fn least_for(&self, snapshot: u64) -> u64 {
+        let left_to_log = (self.critical_of(self.snapshots) / LEFT_TO_LOG).min(snapshot);
+        let padding = if self.is_one_volume { snapshot / PADDING_SHARE + PADDING_LEAST } else { 0 };
+        snapshot.saturating_add(left_to_log + padding)
+    }
+
+    /// The least bytes of transactions after which lack of space makes a snapshot of this size due.
+    pub fn shortest_log(&self, snapshot: u64) -> u64 {
+        let shortest =
+            (snapshot / SNAPSHOT_PER_LOG).max((self.logs.total / SHORTEST_SHARE).min(SHORTEST_MOST));
+        if self.is_one_volume {
+            shortest
+        } else {
+            shortest.min(self.logs.total / self.retain.saturating_add(1) / 4)
+        }
+    }
+
+    /// True if a log can use up the free space between two measurements.
+    pub const fn has_little_for_logs(&self) -> bool {
+        self.logs.free < LOW_MOST
     }
 
     /// Bytes of data that writes may still put into the log. Half of the critical space stays for deletes and sessions.
     /// A large `disk.criticalBytes` does not raise that part.
     pub(crate) fn for_data(&self) -> u64 {
-        let critical =
-            self.critical_of(self.logs).min(Self { critical: None, ..*self }.critical_of(self.logs));
+        let critical = self.critical_of(self.logs).min(self.logs.critical(None));
         self.logs.free.saturating_sub(critical / 2)
     }
 
-    /// The budget for a tree whose snapshot takes `snapshot` bytes.
-    pub(crate) fn budget(&self, snapshot: u64) -> DiskBudget {
-        let kept = self.retain.saturating_add(1);
-        let missing = kept.saturating_sub(self.snapshot_count).max(1).saturating_mul(snapshot);
-        let left = (self.critical_of(self.snapshots) / LEFT_TO_LOG).min(missing);
-        let fits = missing.saturating_add(left) <= self.snapshots.free;
+    /// Bytes that the log can take without leaving the next snapshot of such data too little.
+    pub(crate) fn beside_snapshot(&self, data_bytes: u64) -> u64 {
+        let snapshot = if self.is_one_volume { self.least_for(self.next_snapshot(data_bytes)) } else { 0 };
+        let reserved =
+            snapshot.saturating_sub(self.unfinished_bytes).saturating_add(self.logs.free - self.for_data());
+        if self.is_ignored() { u64::MAX } else { self.logs.free.saturating_sub(reserved) }
+    }
+
+    pub(crate) fn budget(&self, data_bytes: u64) -> DiskBudget {
+        let snapshot = self.next_snapshot(data_bytes);
+        let free = self.snapshots.free.saturating_add(self.unfinished_bytes);
+        // A start reads the log in which its snapshot ends. So a second snapshot must fit where the older ones were.
+        let fits =
+            self.least_for(snapshot).saturating_add(snapshot.saturating_sub(self.snapshot_bytes)) <= free;
         let repairs = self.damaged_periods.saturating_mul(REPAIRS);
-        if self.low_of(self.logs) == 0 {
+        if self.is_ignored() {
             return DiskBudget { fits, renewals: repairs, ..DiskBudget::UNKNOWN };
         }
-        let shortest =
-            (snapshot / SNAPSHOT_PER_LOG).max((self.logs.total / SHORTEST_SHARE).min(SHORTEST_MOST));
-        let (shortest, beside) = if self.is_one_volume() {
-            (shortest, missing)
-        } else {
-            (shortest.min(self.logs.total / kept / 4), 0)
-        };
+
+        let (kept, shortest) = (self.retain.saturating_add(1), self.shortest_log(snapshot));
+        let missing = kept.saturating_sub(self.snapshot_count).max(1).saturating_mul(snapshot);
+        let beside = if self.is_one_volume { missing } else { 0 };
         let headroom = self.logs.free.saturating_sub(self.critical_of(self.logs)).saturating_sub(beside);
         // A log can reach twice its budget while a snapshot is written.
         let log = (headroom / kept / 2).max(shortest);
@@ -197,110 +301,68 @@ impl DiskSpace {
         DiskBudget { log, fits, renewals: repairs.max(if gains { renewals } else { 0 }) }
     }
 
-    /// Each volume, and the free space below which a purge begins. The next snapshot must fit above the low space.
-    fn purge_thresholds(&self) -> [(Volume, u64); 2] {
-        [(self.logs, 0), (self.snapshots, self.newest_snapshot_bytes)].map(|(volume, next)| {
-            let lead = (volume.total / LEAD_SHARE).min(LEAD_MOST).saturating_add(next);
-            let low = self.low_of(volume);
-            (volume, if low == 0 { 0 } else { low.saturating_add(lead) })
-        })
-    }
-
-    /// Volumes of equal size count as one, which is the careful reading.
-    pub fn is_one_volume(&self) -> bool {
-        self.logs.total == self.snapshots.total
-    }
-
-    fn low_of(&self, volume: Volume) -> u64 {
+    pub fn low_of(&self, volume: Volume) -> u64 {
         volume.low(self.low, self.critical)
     }
 
-    fn critical_of(&self, volume: Volume) -> u64 {
+    pub fn critical_of(&self, volume: Volume) -> u64 {
         volume.critical(self.critical)
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use super::DiskHeadroom::{Critical, Enough, Low};
     use super::*;
 
     const MIB: u64 = 1 << 20;
 
     fn space(free: u64, total: u64) -> DiskSpace {
-        let volume = Volume { total, free };
-        DiskSpace {
-            logs: volume,
-            snapshots: volume,
-            log_bytes: 0,
-            snapshot_bytes: 0,
-            newest_snapshot_bytes: 0,
-            snapshot_count: 3,
-            low: None,
-            critical: None,
-            retain: 3,
-            damaged_periods: 0,
-        }
+        DiskSpace { snapshot_count: 3, ..DiskSpace::on(Volume { total, free }) }
+    }
+
+    fn headroom(space: DiskSpace) -> DiskHeadroom {
+        space.judge(0, None).headroom()
     }
 
     #[test]
     fn headroom_is_judged_by_share_or_by_setting_and_not_given_back_at_once() {
-        for (free, headroom) in [
-            (99, DiskHeadroom::Low),
-            (100, DiskHeadroom::Enough),
-            (24, DiskHeadroom::Critical),
-            (25, DiskHeadroom::Low),
-        ] {
-            assert_eq!(space(free, 1000).headroom(DiskHeadroom::Enough), headroom, "{free} of 1000");
-        }
+        assert_eq!([100, 99, 25, 24].map(|free| headroom(space(free, 1000))), [Enough, Low, Low, Critical]);
+        let critical = space(24, 1000).judge(0, None);
         assert_eq!(
-            space(30, 1000).headroom(DiskHeadroom::Critical),
-            DiskHeadroom::Critical,
-            "just above the limit"
+            [30, 32].map(|free| space(free, 1000).judge(0, Some(&critical)).headroom()),
+            [Critical, Low]
         );
-        assert_eq!(space(32, 1000).headroom(DiskHeadroom::Critical), DiskHeadroom::Low);
-        assert_eq!(
-            space(3 << 30, 1 << 50).headroom(DiskHeadroom::Enough),
-            DiskHeadroom::Enough,
-            "much is enough on any disk"
-        );
-        assert_eq!(
-            space(u64::MAX, u64::MAX).headroom(DiskHeadroom::Enough),
-            DiskHeadroom::Enough,
-            "the system does not tell"
-        );
+        assert_eq!([space(3 << 30, 1 << 50), DiskSpace::on(Volume::UNKNOWN)].map(headroom), [Enough; 2]);
+
         let set = |free| DiskSpace { low: Some(500), critical: Some(300), ..space(free, 1000) };
+        assert_eq!([400, 299].map(|free| headroom(set(free))), [Low, Critical]);
+
+        let split =
+            DiskSpace { snapshots: Volume { total: 20, free: 19 }, is_one_volume: false, ..space(24, 1000) }
+                .judge(0, None);
         assert_eq!(
-            [400, 299].map(|free| set(free).headroom(DiskHeadroom::Enough)),
-            [DiskHeadroom::Low, DiskHeadroom::Critical]
-        );
-        let split = DiskSpace { snapshots: Volume { total: 20, free: 19 }, ..space(24, 1000) };
-        assert_eq!(
-            split.headroom(DiskHeadroom::Enough),
-            DiskHeadroom::Critical,
+            (split.headroom(), split.volume().free),
+            (Critical, 24),
             "the volume with more free bytes is the worse one"
         );
     }
 
     #[test]
-    fn a_purge_begins_before_the_space_is_low_and_ends_at_half_of_the_volume() {
-        assert_eq!([29, 31].map(|free| space(free, 100).wants_purge()), [true, false]);
-        assert!(DiskSpace { newest_snapshot_bytes: 10, ..space(39, 100) }.wants_purge());
-        assert_eq!([49, 50].map(|free| space(free, 100).relieves(&space(29, 100))), [false, true]);
-        assert!(!space(5 << 30, 1 << 40).wants_purge(), "a large volume keeps its files");
-        let off = DiskSpace { low: Some(0), critical: Some(0), ..space(1, 100) };
-        assert!(!off.wants_purge() && off.budget(0).log == u64::MAX);
-    }
+    fn the_data_may_take_a_fifth_of_what_other_files_leave_or_a_third_without_logs() {
+        let shared =
+            DiskSpace { log_bytes: 1000, snapshot_bytes: 2000, unfinished_bytes: 250, ..space(2000, 10_000) };
+        assert_eq!(
+            [800, 801, 1000, 1001].map(|data| shared.judge(data, None).headroom()),
+            [Enough, Low, Low, Critical]
+        );
+        let critical = shared.judge(1001, None);
+        assert_eq!([970, 969].map(|data| shared.judge(data, Some(&critical)).headroom()), [Critical, Low]);
+        assert_eq!([800, 1000].map(|data| shared.missing_for(data)), [0, 1250]);
 
-    #[test]
-    fn old_files_are_in_the_way_only_of_a_snapshot_that_does_not_fit() {
-        let with_snapshot = |free| DiskSpace { newest_snapshot_bytes: 100, ..space(free, 1000) };
-        assert_eq!([125, 120].map(|free| with_snapshot(free).bytes_in_way_of_snapshots(None)), [0, 105]);
-
-        let for_tree = |bytes| with_snapshot(20).bytes_in_way_of_snapshots(Some(bytes));
-        assert_eq!([10, 100, 300].map(for_tree), [25, 205, 205]);
-
-        let off = DiskSpace { low: Some(0), critical: Some(0), ..with_snapshot(1) };
-        assert_eq!(off.bytes_in_way_of_snapshots(None), 0);
+        assert_eq!(DiskSpace { is_one_volume: false, ..shared }.data_max(), 4000 / 3);
+        let ignored = DiskSpace { low: Some(0), critical: Some(0), ..shared };
+        assert_eq!((ignored.data_max(), ignored.budget(0).log), (u64::MAX, u64::MAX));
     }
 
     #[test]
@@ -313,19 +375,18 @@ mod tests {
                 "{retain} of {snapshot}: {log}"
             );
         }
-        let split =
-            DiskSpace { snapshots: Volume { total: 1 << 40, free: 1 << 40 }, ..space(100 * MIB, 100 * MIB) };
+        let snapshots = Volume { total: 1 << 40, free: 1 << 40 };
+        let split = DiskSpace { snapshots, is_one_volume: false, ..space(100 * MIB, 100 * MIB) };
         assert!(
             split.budget(1 << 30).log < 13 * MIB,
             "a large tree does not lengthen the log on a small volume"
         );
-        assert!(!DiskSpace { retain: 500, ..space(100 * MIB, 100 * MIB) }.budget(MIB).fits);
         assert!(space(1 << 40, 1 << 40).budget(1 << 30).log > 4 << 30, "`snapSizeLimitInKb` comes first");
     }
 
     #[test]
     fn low_space_asks_for_snapshots_only_if_they_replace_larger_files() {
-        let full = space(2 * MIB, 100 * MIB);
+        let full = DiskSpace { snapshot_bytes: 3 * MIB, ..space(2 * MIB, 100 * MIB) };
         assert_eq!(
             DiskSpace { log_bytes: MIB, ..full }.budget(MIB).renewals,
             0,
@@ -338,5 +399,6 @@ mod tests {
             "the tree has shrunk"
         );
         assert_eq!([MIB, 2 * MIB].map(|snapshot| full.budget(snapshot).fits), [true, false]);
+        assert!(!DiskSpace { snapshot_bytes: 0, ..full }.budget(MIB).fits, "the second one would not fit");
     }
 }

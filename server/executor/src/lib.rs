@@ -3,29 +3,31 @@
 //!
 //! The front pages of [`zk_core`] and [`zk_store`] list the words that the comments use.
 
-use std::path::PathBuf;
+mod errors;
+mod purge_goal;
+mod purger;
 
 use tracing::{error, info, warn};
 use zk_core::admin_actions::Marker;
 use zk_core::config::Membership;
 use zk_core::effect::{HistoryToKeep, PersistOp};
-use zk_core::input::{Diagnosis, DiskError, LoadedData, Persisted};
+use zk_core::input::{LoadedData, Persisted};
 use zk_core::replay::Replayed;
-use zk_core::space::DiskSpace;
+use zk_core::space::{DiskHeadroom, DiskSpace};
 use zk_core::tree::DataTree;
 use zk_jute::Zxid;
 use zk_jute::damage::{HistoryState, TrustedHistory};
 use zk_jute::tree_snapshot::UnappliedTail;
 use zk_store::{Disk, MemberFiles, Recovered, Store, StoreError, discard_older_quarantines, stream_snapshot};
 
+pub use self::errors::{disk_error, failure};
+use self::purge_goal::goal_for_installation;
+pub use self::purge_goal::{goal_for_data, measure};
+use self::purger::purge_at_once;
+pub use self::purger::{PurgeEvent, PurgeProgress, Purger};
+
 pub const KEPT_REMEDY: &str = "The copy may be the wrong data, so first compare it with `zk-server diff --kept`. To serve it, follow \
     \"Serve a kept history\" in docs/troubleshooting/recover-on-hosts.md. If you do not need it, run `zk-server discard NAME`";
-
-/// Takes the place of [`StoreError::remedy`], which is for a server that ends.
-const REPAIR_ADVICE: &str = "if a volume is not mounted, mount it and restart this member. Otherwise the other voters can repair this \
-    member in a resync or a log repair, so start them all, and change no file. With \
-    data.unusable=wait, then run `zk-server resync`. If none of them has the lost writes and you cannot restore the files, run \
-    `zk-server trust` on each member that says this, beginning with the longest history";
 
 const NEEDS_COPY: &str = "the leader never had the data of this member, and the member joins only when it has a copy: \
     free some disk space, or run `zk-server resync`";
@@ -79,11 +81,17 @@ pub fn carry_out(host: &mut impl Host, op: &PersistOp) -> Result<Persisted, Stor
             let log = tail.iter().map(|(_, body)| body.len() as u64).sum();
             let (transfer, zxid) = (link.map(|link| link.0), tree_snapshot.last_processed());
             let received = host.store().received_bytes(transfer, zxid);
-            with_headroom(host, tree_snapshot, received, log, |store| {
-                store.stage_lineage(lineage)?;
-                store.install_received(received.and(transfer), &**tree_snapshot, zxid, tail, *current)?;
-                store.forget_consent()
-            })?;
+            let bytes = if received.is_some() {
+                0
+            } else {
+                stream_snapshot(&**tree_snapshot, zxid, &mut |_| Ok(()))?
+            };
+
+            let (space, store) = (host.gauge(), host.store());
+            purge_at_once(store, || goal_for_installation(&space(), bytes, log))?;
+            store.stage_lineage(lineage)?;
+            store.install_received(received.and(transfer), &**tree_snapshot, zxid, tail, *current)?;
+            store.forget_consent()?;
         }
         PersistOp::RollLog => store.roll()?,
         PersistOp::WriteMembers(members) => host.member_files().map_or(Ok(()), |files| {
@@ -121,6 +129,13 @@ fn load(
         // Upstream writes this file for a new database. Without it, a Java server could not start on this directory.
         host.store().write_snapshot(&tree, Zxid::ZERO)?;
     }
+
+    // The first write of the next role would fail, and take the store out of use before a purge beside it has ended.
+    let (space, data_bytes) = (host.gauge(), tree.snapshot_bytes());
+    if space().judge(data_bytes, None).by_free_space() == DiskHeadroom::Critical {
+        purge_at_once(host.store(), || goal_for_data(&space(), data_bytes))?;
+    }
+
     Ok(Persisted::Loaded(Box::new(LoadedData {
         tree,
         replayed,
@@ -180,51 +195,6 @@ fn marker(host: &mut impl Host, marker: &Marker) -> Result<Persisted, StoreError
     Ok(Persisted::Done)
 }
 
-/// An installation writes the new history beside the old one, which is in use or in a quarantine. Until the new history is durable,
-/// the old files may have the only other copy of a record. So they give up only what the snapshot and the log need. A quarantine
-/// outlives the installation, and frees space for later snapshots afterwards.
-fn with_headroom<H: Host>(
-    host: &mut H,
-    tree_snapshot: &DataTree,
-    received: Option<u64>,
-    log: u64,
-    install: impl FnOnce(&mut Store<H::Disk>) -> Result<(), StoreError>,
-) -> Result<(), StoreError> {
-    let (space, store) = (host.gauge(), host.store());
-    let bytes = if received.is_some() {
-        0
-    } else {
-        stream_snapshot(tree_snapshot, tree_snapshot.last_processed(), &mut |_| Ok(()))?
-    };
-    let has_headroom = || space().has_headroom_to_install(bytes, log);
-
-    let Some(spare) = store.spare_files() else {
-        let removed = store.purge_for_install(&has_headroom)?;
-        if !removed.is_empty() {
-            info!(
-                ?removed,
-                "the space is short: removed old files before the leader's snapshot replaces all"
-            );
-        }
-        return install(store);
-    };
-
-    report_thinned(&store.remove_spare_files(&spare, bytes, &has_headroom)?);
-    install(store)?;
-    let bytes = received.unwrap_or(bytes);
-    report_thinned(&store.remove_spare_files(&spare, 0, &|| space().has_headroom_for_history(bytes))?);
-    Ok(())
-}
-
-pub fn report_thinned(removed: &[PathBuf]) {
-    if !removed.is_empty() {
-        warn!(
-            ?removed,
-            "the space is short: removed files from the quarantine. A later file or the leader has their writes"
-        );
-    }
-}
-
 fn keep<D: Disk>(store: &mut Store<D>, keep: &HistoryToKeep) -> Result<(), StoreError> {
     match keep {
         HistoryToKeep::Tail { after, txns } => {
@@ -274,36 +244,6 @@ fn keep<D: Disk>(store: &mut Store<D>, keep: &HistoryToKeep) -> Result<(), Store
         }
     }
     Ok(())
-}
-
-/// The error of an operation as the core knows it. `can_be_repaired`: the member stays up with damaged files, and has other voters.
-pub fn failure<D: Disk>(store: &Store<D>, error: &StoreError, can_be_repaired: bool) -> DiskError {
-    match (disk_error(error), store.damage()) {
-        (DiskError::Corrupt(Diagnosis { cause, .. }), Some(damage)) if can_be_repaired => {
-            let advice = Some(REPAIR_ADVICE.to_owned());
-            DiskError::Damaged(Diagnosis { cause, advice, leads_with_advice: true }, damage)
-        }
-        (DiskError::Corrupt(diagnosis), Some(damage)) => DiskError::Damaged(diagnosis, damage),
-        (other, _) => other,
-    }
-}
-
-pub fn disk_error(error: &StoreError) -> DiskError {
-    let diagnosis = Diagnosis { cause: error.to_string(), advice: error.remedy(), leads_with_advice: false };
-    let text = diagnosis.to_string();
-    match error {
-        StoreError::NoSpace { .. } => DiskError::NoSpace(text),
-        StoreError::SyncFailed { .. } | StoreError::Dead { .. } => DiskError::SyncFailed(text),
-        StoreError::Io { .. } | StoreError::OutOfUse { .. } => DiskError::Io(text),
-        StoreError::Access { .. }
-        | StoreError::Corrupt { .. }
-        | StoreError::Unreadable { .. }
-        | StoreError::Refused { .. }
-        | StoreError::Incomplete { .. }
-        | StoreError::Gap { .. }
-        | StoreError::TruncateImpossible { .. }
-        | StoreError::Config { .. } => DiskError::Corrupt(diagnosis),
-    }
 }
 
 /// `zk-server trust` on a member that is stopped. The inner error says why nothing was trusted.

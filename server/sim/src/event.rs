@@ -5,7 +5,9 @@ use zk_core::input::{LinkEvent, LinkId};
 use zk_core::job::JobResult;
 use zk_jute::damage::RepairOffer;
 use zk_jute::txn::LoggedTxn;
+use zk_store::SnapshotCheck;
 
+use crate::disk::SimDisk;
 use crate::net::NetEvent;
 
 /// One thing that happens at a moment.
@@ -19,6 +21,10 @@ pub enum Event {
     Storage { node: i64, boot: u64 },
     /// The periodic snapshot of this process is written out.
     Snapshot { node: i64, boot: u64 },
+    /// This process measures its volumes.
+    Measure { node: i64, boot: u64 },
+    /// A purge of this process has read a snapshot.
+    Check { node: i64, boot: u64, check: SnapshotCheck<SimDisk> },
     /// This process has read its logs for a learner.
     History { node: i64, boot: u64, link: LinkId, read: LogsRead },
     /// A job of this process has ended.

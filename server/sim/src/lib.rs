@@ -12,6 +12,7 @@ pub mod clock;
 pub mod disk;
 pub mod event;
 pub mod event_queue;
+pub mod filling;
 pub mod history;
 mod log_records;
 pub mod net;

@@ -40,7 +40,8 @@ enum Command {
         #[arg(long, default_value_t = 60)]
         seconds: u64,
         /// First seed. From 1000000000000 on, an administrator backs members up, restores and empties them. From
-        /// 2000000000000 on, members fail beside others that are down, and each outage has a time limit.
+        /// 2000000000000 on, members fail beside others that are down, and each outage has a time limit. From
+        /// 3000000000000 on, an application fills small volumes.
         #[arg(long, default_value_t = 0)]
         from: u64,
         /// Number of seeds at most.

@@ -5,6 +5,7 @@ use zk_core::config::{EpochSpan, MemoryBudget, OnUnusable, Rules, Timing};
 use zk_core::intake::IntakeLimits;
 
 use crate::clock::{MS, Nanos};
+use crate::disk::Volumes;
 use crate::net::Delays;
 use crate::prng::Prng;
 
@@ -148,8 +149,10 @@ pub struct Options {
     pub concurrent_syncs: usize,
     /// Old snapshots and logs are removed after each new snapshot.
     pub purge: bool,
-    /// Bytes of each member's volume, if it is so small that the space decides about snapshots and purges.
-    pub volume: Option<u64>,
+    /// The volumes of each member, if they are so small that the space decides about snapshots and purges.
+    pub volumes: Option<Volumes>,
+    /// The run is one of [`crate::filling`].
+    pub fills_volumes: bool,
     /// `preAllocSize` in bytes.
     pub prealloc: u64,
     pub delays: Delays,
@@ -266,7 +269,8 @@ impl Options {
             log_sync_factor: if Prng::new(seed, "logs").chance(500) { 3.0 } else { -1.0 },
             concurrent_syncs: if Prng::new(seed, "syncs").chance(300) { 1 } else { 10 },
             purge: prng.chance(700),
-            volume,
+            volumes: volume.map(Volumes::nominal),
+            fills_volumes: false,
             prealloc,
             delays: Delays { least, most: least + prng.between(0, 10 * MS) },
             disk_least,

@@ -16,24 +16,22 @@ use zk_core::input::{DiskError, Persisted};
 use zk_core::replay::{Replay, Replayed};
 use zk_core::space::{DiskSpace, Volume};
 use zk_core::tree::{DataTree, TreeBuilder};
-use zk_executor::{Host, LoadedHistory, disk_error};
+use zk_executor::{Host, LoadedHistory, PurgeEvent, PurgeProgress, Purger, disk_error};
 use zk_jute::Zxid;
 use zk_jute::damage::{LogGap, RepairOffer};
 use zk_jute::tree_snapshot::{LogSink, SnapshotSource as _, UnappliedTail};
 use zk_jute::txn::{LoggedTxn, TxnDigest};
 use zk_store::{
     LogPlace, MIN_RETAIN, MemberFiles, PendingSnapshot, ReceivedPart, SnapshotWriter, Store, StoreConfig,
-    StoreError, footprint,
+    StoreError,
 };
 
-use crate::disk::SimDisk;
+use crate::disk::{LOG_DIR, SimDisk};
 use crate::options::Options;
 use crate::oracle::ledger::Entry;
 
 /// Where every member keeps its data on its own disk.
 pub const DATA_DIR: &str = "/data";
-/// `dataLogDir`, if that is a directory of its own.
-pub const LOG_DIR: &str = "/logs";
 /// The files of the epochs.
 pub const ACCEPTED_EPOCH: &str = "/data/version-2/acceptedEpoch";
 pub const CURRENT_EPOCH: &str = "/data/version-2/currentEpoch";
@@ -118,10 +116,11 @@ pub struct Storage {
     purge: bool,
     /// See [`zk_executor::failure`].
     repairs_itself: bool,
-    /// Half of the installations find a full volume.
+    /// Half of the installations find a full volume, unless it has a size of its own.
     is_tight: bool,
-    /// See [`Options::volume`].
-    volume: Option<u64>,
+    purger: Purger,
+    /// The disk has small volumes. Otherwise, a fault that fills it is told to the core, but makes no purge.
+    is_small: bool,
     /// The transactions that the last load applied.
     pub replayed: Vec<Entry>,
 }
@@ -144,7 +143,8 @@ impl Storage {
             purge: options.purge,
             repairs_itself: !options.standalone && options.on_unusable != OnUnusable::Exit,
             is_tight: false,
-            volume: options.volume,
+            purger: Purger::default(),
+            is_small: options.volumes.is_some(),
             replayed: Vec::new(),
         }
     }
@@ -257,14 +257,13 @@ impl Storage {
         let database = stream.slice(..stream.len() - 4 - zk_jute::quorum::SNAP_SIGNATURE.len());
         let parts = [ReceivedPart::Bytes(database), ReceivedPart::End(tree.tail())].into_iter();
         let transfer = (link.0, tree.last_processed());
-        // The store gives the file up if it takes too much of the free space, so it must see the size of a small volume.
-        self.disk
-            .within(self.volume, || zk_store::receive_snapshot(&self.disk, &self.config, transfer, parts));
+        zk_store::receive_snapshot(&self.disk, &self.config, transfer, parts);
     }
 
     /// Carries one operation out.
     pub fn carry_out(&mut self, op: &PersistOp) -> Result<Persisted, DiskError> {
-        self.is_tight = matches!(op, PersistOp::InstallSnapshot { tree_snapshot, .. } if tree_snapshot.last_processed().counter() % 2 == 0);
+        self.is_tight = !self.is_small
+            && matches!(op, PersistOp::InstallSnapshot { tree_snapshot, .. } if tree_snapshot.last_processed().counter() % 2 == 0);
         let done = zk_executor::carry_out(self, op).map_err(|error| {
             self.fail();
             zk_executor::failure(&self.store, &error, self.repairs_itself)
@@ -302,6 +301,15 @@ impl Storage {
             }
         }
         Some((zxid, result))
+    }
+
+    pub fn measure(&self) -> DiskSpace {
+        DiskSpace { is_purging: self.purger.is_purging(), ..zk_executor::measure(&self.disk, &self.config) }
+    }
+
+    pub fn purge(&mut self, event: PurgeEvent, data_bytes: Option<u64>) -> PurgeProgress<SimDisk> {
+        let space = || zk_executor::measure(&self.disk, &self.config);
+        self.purger.advance(event, &mut self.store, &space, data_bytes)
     }
 
     /// Drops all operations up to the next Load.
@@ -347,9 +355,10 @@ impl Host for Storage {
     }
 
     fn gauge(&self) -> Box<dyn Fn() -> DiskSpace> {
-        let disk = self.disk.clone();
-        let total = if self.is_tight { disk.used() as u64 } else { self.volume.unwrap_or(1 << 40) };
-        Box::new(move || measure(&disk, total))
+        let (disk, config, is_small) = (self.disk.clone(), self.config.clone(), self.is_small);
+        let volume =
+            if self.is_tight { Volume { total: disk.used() as u64, free: 0 } } else { Volume::UNKNOWN };
+        Box::new(move || if is_small { zk_executor::measure(&disk, &config) } else { DiskSpace::on(volume) })
     }
 
     fn spawn(&self, work: impl FnOnce() + Send + 'static) {
@@ -367,23 +376,5 @@ pub fn store_config(options: &Options) -> StoreConfig {
         replay_bytes: options.replay_bytes,
         asks_voters: !options.standalone,
         ..StoreConfig::new(DATA_DIR)
-    }
-}
-
-/// The space on `disk`, if it has `total` bytes.
-pub fn measure(disk: &SimDisk, total: u64) -> DiskSpace {
-    let volume = Volume { total, free: total.saturating_sub(disk.used() as u64) };
-    let files = footprint(disk, &StoreConfig::new(DATA_DIR));
-    DiskSpace {
-        logs: volume,
-        snapshots: volume,
-        log_bytes: files.logs,
-        snapshot_bytes: files.snapshots,
-        newest_snapshot_bytes: files.newest_snapshot,
-        snapshot_count: files.snapshot_count,
-        low: None,
-        critical: None,
-        retain: MIN_RETAIN as u64,
-        damaged_periods: 0,
     }
 }

@@ -12,12 +12,15 @@ use crate::world::Counters;
 pub const ADMIN_SEEDS: u64 = 1_000_000_000_000;
 /// From this seed on, a run is one of [`crate::outage`].
 pub const OUTAGE_SEEDS: u64 = 2_000_000_000_000;
+/// From this seed on, a run is one of [`crate::filling`].
+pub const FILLING_SEEDS: u64 = 3_000_000_000_000;
 
 pub fn play_seed(seed: u64, keep_trace: bool) -> Report {
     match seed {
         ..ADMIN_SEEDS => run(Options::swarm(seed), keep_trace),
         ADMIN_SEEDS..OUTAGE_SEEDS => crate::admin::run(seed, keep_trace),
-        OUTAGE_SEEDS.. => crate::outage::run(seed, keep_trace),
+        OUTAGE_SEEDS..FILLING_SEEDS => crate::outage::run(seed, keep_trace),
+        FILLING_SEEDS.. => crate::filling::run(seed, keep_trace),
     }
 }
 

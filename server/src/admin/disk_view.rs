@@ -37,6 +37,9 @@ pub(super) struct DiskSample {
     /// Bytes of the files in the two directories.
     pub snap_dir_size: u64,
     pub log_dir_size: u64,
+    /// Bytes of the retained data. Without `dataLogDir`, all is in the first.
+    pub retained_in_data_dir: u64,
+    pub retained_in_log_dir: u64,
     pub first_log: Zxid,
     pub last_snapshot: Zxid,
     /// Possible only copies come first.
@@ -99,7 +102,16 @@ impl DiskSample {
             reason: one.reason,
             only_copy: one.only_copy,
         };
+        let is_beside_logs =
+            |path: &Path| config.data_log_dir != config.data_dir && path.starts_with(&config.data_log_dir);
+        let retained_bytes = |beside_logs: bool| -> u64 {
+            let paths =
+                retained.iter().flat_map(|one| &one.paths).filter(|path| is_beside_logs(path) == beside_logs);
+            paths.map(|path| dir_size(path) + path.metadata().map_or(0, |meta| meta.len())).sum()
+        };
         Self {
+            retained_in_data_dir: retained_bytes(false),
+            retained_in_log_dir: retained_bytes(true),
             set_aside: retained.into_iter().map(to_api).take(KEPT_SHOWN).collect(),
             first_log,
             last_snapshot,

@@ -11,6 +11,7 @@ use zk_core::peer_status::{DataProblem, PeerStatus, Resync, ResyncPhase, Role};
 use zk_member_api::{self as api, Digest, DiskState, ResyncReport, SelfCheck, ServerStatus, Zxid};
 
 use super::context::Admin;
+use super::disk_shortage::disk_shortage;
 use super::operator::chroot_record::records;
 use crate::disk::status;
 
@@ -102,7 +103,8 @@ pub(super) fn server_status(admin: &Admin, peer_status: &PeerStatus) -> ServerSt
         disk_stale: disk.stale,
         disk_slow: peer_status.disk_slow,
         read_only: peer_status.read_only,
-        disk_state: disk_state(admin.storage.headroom()),
+        disk_state: disk_state(peer_status.disk_headroom()),
+        disk_shortage: disk_shortage(admin, peer_status),
         disk_reserve: disk.reserve,
         quorum_disk_full: peer_status.quorum_disk_full,
         memory: memory(admin, peer_status),

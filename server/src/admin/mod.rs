@@ -10,6 +10,7 @@ mod authority;
 mod catalog;
 mod commands;
 pub(crate) mod context;
+mod disk_shortage;
 pub(crate) mod disk_view;
 mod environment;
 mod expiry;

@@ -96,7 +96,7 @@ pub(super) fn own_gauges(admin: &Admin, peer_status: &PeerStatus) -> [(&'static 
         ("member_no_history", Number::Whole(peer_status.no_history.into())),
         ("member_resyncing", Number::Whole(resyncing.into())),
         // 0: enough, 1: low, 2: critical.
-        ("disk_room_state", Number::Whole(admin.storage.headroom() as i64)),
+        ("disk_room_state", Number::Whole(peer_status.disk_headroom() as i64)),
         ("disk_slow", Number::Whole(peer_status.disk_slow.into())),
         ("self_check_faults", Number::of(faults)),
         ("scrub_faults", Number::of(admin.storage.scrub_faults())),

@@ -9,7 +9,7 @@ use tokio::sync::oneshot;
 use zk_core::effect::{IoId, PersistOp};
 use zk_core::tree::DataTree;
 use zk_jute::Zxid;
-use zk_store::{ExpectedFiles, PendingSnapshot, PurgePlan, StoreError};
+use zk_store::{CheckedSnapshot, ExpectedFiles, PendingSnapshot, StoreError};
 
 use crate::metrics::Metrics;
 
@@ -41,8 +41,8 @@ pub(super) enum Message {
     Diverged,
     /// Asks which files and transactions should be on disk.
     Claims(SyncSender<Option<ExpectedFiles>>),
-    /// The snapshots that a purge keeps are verified, or could not be.
-    Verified(Result<PurgePlan, StoreError>),
+    /// A snapshot that a purge keeps was read.
+    Checked(CheckedSnapshot),
 }
 
 /// Receives the removed files, or why none were removed.

@@ -1,7 +1,7 @@
 //! The storage thread: carries out the ordered stream of disk operations of the core (invariant 1).
 //!
 //! Neighbouring appends share one fsync: what queues up during an fsync is written and synced together. Threads of
-//! their own write snapshots (`background`); this thread only renames them. The first operation that a failure may
+//! their own write snapshots, and read them for a purge. This thread only renames and removes them. The first operation that a failure may
 //! concern reports it. Everything after that is dropped until the core asks for a reload (invariant 4).
 //!
 //! Other threads reach the storage thread through [`handle`], and read [`status`] without waiting for the disk. These
@@ -9,16 +9,16 @@
 //! `server` imports the rest.
 
 mod applier;
-mod background;
 pub mod handle;
 mod hard_state;
 mod host;
 pub(crate) mod loader;
 mod monitor;
 pub(crate) mod pace;
-mod quarantines;
+mod purges;
 mod scrub;
 mod small_files;
+mod snapshots;
 pub mod status;
 pub mod store_config;
 
@@ -33,6 +33,7 @@ use zk_core::admin_actions::Marker;
 use zk_core::effect::{HistoryToKeep, IoId, PersistOp};
 use zk_core::input::{DiskError, Persisted};
 use zk_core::{Input, Shared};
+use zk_executor::{PurgeEvent, Purger};
 use zk_jute::Zxid;
 use zk_member_api::insight::SlowPeriodKind;
 use zk_store::{FileDisk, RetainedKind, Store, StoreError, retained_of_kind};
@@ -86,16 +87,9 @@ pub struct Storage {
     failed: bool,
     /// The directory was loaded once. Before that, nothing may be purged.
     loaded: bool,
-    /// A thread is verifying snapshots for a purge. There is only one at a time.
-    purging: bool,
-    /// A user or the timer asked for that purge. Otherwise it removes only as much as the space requires.
-    purges_all: bool,
-    /// Receivers of the result of that purge.
+    purger: Purger,
+    /// Receivers of the result of a requested purge.
     purge_replies: Vec<PurgeReply>,
-    /// The end of a snapshot, which the core learns when that purge has freed space.
-    after_purge: Option<Input>,
-    /// The quarantines that have no more files to give up.
-    thinned: Arc<parking_lot::Mutex<Vec<String>>>,
 }
 
 impl Storage {
@@ -116,6 +110,7 @@ impl Storage {
             monitor: DiskMonitor::new(
                 config.clone(),
                 live.clone(),
+                shared.clone(),
                 own.clone(),
                 driver.clone(),
                 status.clone(),
@@ -136,11 +131,8 @@ impl Storage {
             recent_summaries: RecentSummaries::default(),
             failed: false,
             loaded: false,
-            purging: false,
-            purges_all: false,
+            purger: Purger::default(),
             purge_replies: Vec::new(),
-            after_purge: None,
-            thinned: Arc::default(),
         };
         (storage, own)
     }
@@ -186,11 +178,12 @@ impl Storage {
             Message::Purge(reply) => {
                 self.commit();
                 self.purge_replies.extend(reply);
-                self.start_purge();
+                self.purge(PurgeEvent::Requested);
             }
             Message::MakeRoom => {
                 self.commit();
-                self.make_room();
+                self.monitor.has_made_room();
+                self.purge(PurgeEvent::Measured);
             }
             Message::Reserve => {
                 self.store.ensure_reserve();
@@ -210,14 +203,9 @@ impl Storage {
                 // The receiver is gone if the caller stopped waiting.
                 drop(reply.try_send(self.store.expected_files()));
             }
-            Message::Verified(plan) => {
+            Message::Checked(checked) => {
                 self.commit();
-                self.purging = false;
-                self.purge(plan);
-                if let Some(done) = self.after_purge.take() {
-                    self.monitor.report();
-                    self.driver.input(done);
-                }
+                self.purge(PurgeEvent::Checked(checked));
             }
         }
     }
@@ -257,7 +245,7 @@ impl Storage {
                     self.remind_of_kept();
                 }
                 self.status.is_damaged.store(self.store.damage().is_some(), Ordering::Relaxed);
-                self.make_room();
+                self.monitor.report();
             }
             PersistOp::WriteCurrentEpoch(_) => {
                 self.status.snapshot_lacks_headroom.store(false, Ordering::Relaxed)

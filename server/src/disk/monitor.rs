@@ -1,22 +1,22 @@
 //! Watches the disk on a thread of its own: the free space, and at intervals whether the disk still holds what the
 //! member relies on. A disk that hangs blocks only this thread.
 
-use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::thread::{self, Thread};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use tracing::{error, info, warn};
-use zk_core::Input;
-use zk_core::space::{DiskHeadroom, DiskSpace, Volume};
-use zk_store::{Disk, FileDisk, footprint};
+use tracing::{error, info};
+use zk_core::space::{DiskHeadroom, DiskSpace};
+use zk_core::{Input, Shared};
+use zk_executor::goal_for_data;
+use zk_store::FileDisk;
 
 use super::handle::{Message, StorageHandle};
 use super::scrub::{Scrub, check_fallback};
 use super::status::{SelfCheck, StorageStatus};
-use super::store_config::{store_config, volume_of};
+use super::store_config::store_config;
 use crate::config::{Live, StorageConfig};
 use crate::handle::Handle;
 
@@ -26,11 +26,6 @@ const PAUSE: Duration = Duration::from_secs(5);
 const PAUSE_SHORT: Duration = Duration::from_millis(200);
 /// The least pause: with a small `preAllocSize`, nearly every write extends the log.
 const PAUSE_LEAST: Duration = Duration::from_millis(20);
-/// Pause between two purges for space while no write is at risk. It can be long, because each snapshot starts a purge too.
-const PURGE_PAUSE: Duration = Duration::from_secs(60);
-/// Pause between two purges below `disk.lowBytes`, where writes may be refused until one succeeds. A purge that has removed nothing
-/// can succeed a moment later, because what it may remove depends on the size of the tree and on the free space.
-const PURGE_PAUSE_SHORT: Duration = Duration::from_secs(2);
 /// Attempts of one self-check while the data changes. After that, the next self-check tries again.
 const CHECK_ATTEMPTS: usize = 3;
 
@@ -38,6 +33,7 @@ const CHECK_ATTEMPTS: usize = 3;
 pub(super) struct DiskMonitor {
     config: StorageConfig,
     live: Live,
+    shared: Arc<Shared>,
     storage: StorageHandle,
     driver: Handle,
     status: Arc<StorageStatus>,
@@ -45,6 +41,9 @@ pub(super) struct DiskMonitor {
     /// Held from a measurement to its report, so that the core gets the newest one last.
     reporting: Mutex<()>,
     tight: AtomicBool,
+    /// The queue of the storage thread has a [`Message::MakeRoom`], and needs no second one.
+    asks_for_room: AtomicBool,
+    is_purging: AtomicBool,
     /// Files were written anew since the last self-check began.
     repaired: AtomicBool,
     scrub: Scrub,
@@ -54,12 +53,27 @@ impl DiskMonitor {
     pub(super) fn new(
         config: StorageConfig,
         live: Live,
+        shared: Arc<Shared>,
         storage: StorageHandle,
         driver: Handle,
         status: Arc<StorageStatus>,
     ) -> Arc<Self> {
-        let (thread, reporting, tight, repaired, scrub) = Default::default();
-        Arc::new(Self { config, live, storage, driver, status, thread, reporting, tight, repaired, scrub })
+        let (thread, reporting, tight, asks_for_room, is_purging, repaired, scrub) = Default::default();
+        Arc::new(Self {
+            config,
+            live,
+            shared,
+            storage,
+            driver,
+            status,
+            thread,
+            reporting,
+            tight,
+            asks_for_room,
+            is_purging,
+            repaired,
+            scrub,
+        })
     }
 
     /// Starts this thread and that of the scrub. They end with the process.
@@ -89,56 +103,52 @@ impl DiskMonitor {
         self.wake();
     }
 
-    /// [`DiskSpace::is_tight`] of the last report.
+    /// True if writes may soon have to wait for a snapshot, by the last report.
     pub(super) fn is_tight(&self) -> bool {
         self.tight.load(Ordering::Relaxed)
     }
 
+    pub(super) fn has_made_room(&self) {
+        self.asks_for_room.store(false, Ordering::Relaxed);
+    }
+
+    pub(super) fn set_purging(&self, is_purging: bool) {
+        self.is_purging.store(is_purging, Ordering::Relaxed);
+    }
+
     pub(super) fn measure(&self) -> DiskSpace {
-        let volume = |dir: &Path| match FileDisk.usage(&volume_of(dir)) {
-            Ok(usage) if usage.total > 0 => Volume { total: usage.total, free: usage.free },
-            _ => Volume::UNKNOWN,
-        };
-        let files = footprint(&FileDisk, &store_config(&self.config));
         DiskSpace {
-            logs: volume(&self.config.data_log_dir),
-            snapshots: volume(&self.config.data_dir),
-            log_bytes: files.logs,
-            snapshot_bytes: files.snapshots,
-            newest_snapshot_bytes: files.newest_snapshot,
-            snapshot_count: files.snapshot_count,
+            is_purging: self.is_purging.load(Ordering::Relaxed),
             low: self.config.disk_low,
             critical: self.config.disk_critical,
             retain: self.live.get().snap_retain_count as u64,
             damaged_periods: self.scrub.damaged_periods(),
+            ..zk_executor::measure(&FileDisk, &store_config(&self.config))
         }
     }
 
-    /// Measures the space, and tells the core.
-    pub(super) fn report(&self) -> DiskSpace {
+    /// Measures the space, tells the core, and asks for a purge if it is short. Returns true if the headroom is enough.
+    pub(super) fn report(&self) -> bool {
         let _guard = self.reporting.lock();
-        let (space, before) = (self.measure(), self.status.headroom());
-        self.tight.store(space.is_tight(), Ordering::Relaxed);
+        let space = self.measure();
         self.driver.input(Input::Space(Box::new(space)));
-        let headroom = space.headroom(before);
-        if headroom != before {
-            self.announce(headroom, &space);
+
+        let data_bytes = self.shared.snapshot_bytes().unwrap_or(space.newest_snapshot_bytes);
+        let wants_purge = !goal_for_data(&space, data_bytes).is_reached();
+        self.tight.store(wants_purge || space.has_little_for_logs(), Ordering::Relaxed);
+        if wants_purge && !self.asks_for_room.swap(true, Ordering::Relaxed) {
+            self.storage.send(Message::MakeRoom);
         }
-        space
+        space.judge(data_bytes, None).headroom() == DiskHeadroom::Enough
     }
 
     fn run(&self) {
-        let (mut purged, mut checked) = (None::<Instant>, None::<Instant>);
+        let (mut has_headroom, mut checked) = (true, None::<Instant>);
         let mut fallback = zk_store::Fallback::default();
         loop {
-            let wants_purge = self.report().wants_purge();
-            let has_headroom = self.status.headroom() == DiskHeadroom::Enough;
-            let purge_pause = if has_headroom { PURGE_PAUSE } else { PURGE_PAUSE_SHORT };
-            if !wants_purge {
-                purged = None;
-            } else if purged.is_none_or(|at| at.elapsed() >= purge_pause) {
-                purged = Some(Instant::now());
-                self.storage.send(Message::MakeRoom);
+            let had_headroom = std::mem::replace(&mut has_headroom, self.report());
+            if has_headroom && !had_headroom {
+                self.storage.send(Message::Reserve);
             }
 
             let interval = self.config.self_check_interval;
@@ -154,41 +164,10 @@ impl DiskMonitor {
                 self.conclude(faults);
                 fallback = check_fallback(fallback, &self.storage, &self.status);
             }
-            let calm =
-                self.status.headroom() == DiskHeadroom::Enough && checked.is_some() == interval.is_some();
+            let calm = has_headroom && had_headroom && checked.is_some() == interval.is_some();
             let pause = if calm { PAUSE } else { PAUSE_SHORT };
             thread::sleep(PAUSE_LEAST);
             thread::park_timeout(interval.map_or(pause, |interval| pause.min(interval)));
-        }
-    }
-
-    fn announce(&self, headroom: DiskHeadroom, space: &DiskSpace) {
-        let logs_alone = DiskSpace { snapshots: Volume::UNKNOWN, ..*space };
-        let Volume { free, total } =
-            if logs_alone.headroom(DiskHeadroom::Enough) == headroom { space.logs } else { space.snapshots };
-        match headroom {
-            DiskHeadroom::Enough => {
-                info!(free_bytes = free, total_bytes = total, "the disk has enough space again")
-            }
-            DiskHeadroom::Low => {
-                warn!(
-                    free_bytes = free,
-                    total_bytes = total,
-                    "disk space is below disk.lowBytes: removing old files"
-                )
-            }
-            DiskHeadroom::Critical => {
-                error!(
-                    free_bytes = free,
-                    total_bytes = total,
-                    "disk space is below disk.criticalBytes: writes that add data fail if they need this member"
-                );
-            }
-        }
-        self.status.set_headroom(headroom);
-        self.driver.input(Input::Headroom(headroom));
-        if headroom == DiskHeadroom::Enough {
-            self.storage.send(Message::Reserve);
         }
     }
 

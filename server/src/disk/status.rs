@@ -5,7 +5,6 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Instant, UNIX_EPOCH};
 
 use parking_lot::Mutex;
-use zk_core::input::DiskHeadroom;
 use zk_jute::Zxid;
 use zk_member_api::FaultKind;
 use zk_store::{FileDisk, RetainedKind, StoreConfig, retained_of_kind};
@@ -27,7 +26,6 @@ pub struct StorageStatus {
     /// The last load has found damage.
     pub(super) is_damaged: AtomicBool,
     pub(super) last_snapshot: Mutex<Option<(Zxid, i64)>>,
-    headroom: Mutex<DiskHeadroom>,
     pub(super) self_check: Mutex<Option<SelfCheck>>,
     scrub_faults: AtomicU64,
     /// The last epoch in which a wrong epoch file has counted.
@@ -69,15 +67,6 @@ impl StorageStatus {
     /// True if the last load has found the files damaged or diverged.
     pub fn is_damaged(&self) -> bool {
         self.is_damaged.load(Ordering::Relaxed)
-    }
-
-    /// The free space on the disk, judged by the limits of the configuration.
-    pub fn headroom(&self) -> DiskHeadroom {
-        *self.headroom.lock()
-    }
-
-    pub(super) fn set_headroom(&self, headroom: DiskHeadroom) {
-        *self.headroom.lock() = headroom;
     }
 
     /// The last self-check, if there was one.

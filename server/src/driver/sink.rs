@@ -17,6 +17,7 @@ use zk_core::config::TreeAge;
 use zk_core::effect::{ClientMessage, Effect, HaltReason, IoId, Observation, PersistOp, Sink, SyncMode};
 use zk_core::input::{ConnId, LinkId};
 use zk_core::peer_status::Role;
+use zk_core::space::{DiskHeadroom, DiskReport, Volume};
 use zk_core::watch::EventKind;
 use zk_jute::quorum::{PacketType, QuorumPacket};
 use zk_jute::request::WatcherEvent;
@@ -370,6 +371,7 @@ impl DriverSink {
                     "members changed"
                 );
             }
+            Observation::DiskHeadroom(report) => log_headroom(&report),
             Observation::QuorumDiskGuard { full: true } => error!(
                 "too few followers have free disk space: refusing writes that add data. Delete znodes, grow their volumes, or start missing voters"
             ),
@@ -477,5 +479,38 @@ impl Sink for DriverSink {
             Effect::Observe(observation) => self.observe(observation),
             Effect::Halt(reason) => self.halt = Some(reason),
         }
+    }
+}
+
+fn log_headroom(report: &DiskReport) {
+    let volume_of = if report.is_about_logs() { "dataLogDir" } else { "dataDir" };
+    let Volume { free: free_bytes, total: total_bytes } = report.volume();
+    let (data_bytes, data_max_bytes) = (report.data_bytes, report.space.data_max());
+
+    match (report.headroom(), report.by_free_space()) {
+        (DiskHeadroom::Enough, _) => info!(free_bytes, total_bytes, "the disk has enough space again"),
+        (DiskHeadroom::Low, DiskHeadroom::Low) => {
+            warn!(volume_of, free_bytes, total_bytes, "disk space is below disk.lowBytes")
+        }
+        (DiskHeadroom::Low, _) => {
+            warn!(
+                volume_of,
+                data_bytes, data_max_bytes, "the disk has room for the snapshots of little more data"
+            );
+        }
+        (DiskHeadroom::Critical, DiskHeadroom::Critical) => {
+            error!(
+                volume_of,
+                free_bytes,
+                total_bytes,
+                "disk space is below disk.criticalBytes: writes that add data fail if they need this member"
+            );
+        }
+        (DiskHeadroom::Critical, _) => error!(
+            volume_of,
+            data_bytes,
+            data_max_bytes,
+            "the disk has no room for the snapshots of more data: writes that add data fail if they need this member"
+        ),
     }
 }

@@ -197,6 +197,7 @@ impl Metrics {
             | Observation::Configured { .. }
             | Observation::Audited(_)
             | Observation::MemoryGuard { .. }
+            | Observation::DiskHeadroom(_)
             | Observation::QuorumDiskGuard { .. }
             | Observation::Receiving { .. }
             | Observation::Received

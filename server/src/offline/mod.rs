@@ -62,7 +62,11 @@ pub fn cleanup(
     out: &mut dyn Write,
 ) -> anyhow::Result<Exit> {
     let Some(config) = directories(dir, log_dir) else { return Ok(Exit::Usage) };
-    for file in purge_directories(&FileDisk, &config, keep)? {
+    let purged = purge_directories(&FileDisk, &config, keep)?;
+    for fault in &purged.faults {
+        writeln!(out, "Not counting this snapshot: {fault}")?;
+    }
+    for file in purged.removed {
         writeln!(out, "Removing file: {}", file.display())?;
     }
     Ok(Exit::Clean)

@@ -118,6 +118,8 @@ pub struct DiskUsage {
     pub free: u64,
     /// Files that can still be created; `u64::MAX` where the file system does not count them.
     pub inodes_free: u64,
+    /// The number of the device.
+    pub device: u64,
 }
 
 /// True for the errors of a full disk or an exhausted quota: the caller may free space and try again.

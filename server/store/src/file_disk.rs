@@ -136,6 +136,7 @@ impl Disk for FileDisk {
             total: stat.f_blocks.saturating_mul(stat.f_frsize),
             free: stat.f_bavail.saturating_mul(stat.f_frsize),
             inodes_free,
+            device: dir.metadata()?.dev(),
         })
     }
 }

@@ -31,6 +31,11 @@ pub(crate) fn exists<D: Disk>(disk: &D, path: &Path) -> Result<bool, StoreError>
     disk.exists(path).map_err(StoreError::io(path, "look up"))
 }
 
+/// A file that cannot be measured counts as empty: a purge may have removed it.
+pub(crate) fn length_or_zero<D: Disk>(disk: &D, path: &Path) -> u64 {
+    disk.open(path, false).and_then(|mut file| file.size()).unwrap_or(0)
+}
+
 pub(crate) fn remove<D: Disk>(disk: &D, path: &Path) -> Result<(), StoreError> {
     disk.remove(path).map_err(StoreError::io(path, "remove"))
 }

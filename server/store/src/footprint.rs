@@ -1,11 +1,14 @@
 //! How much space the logs and snapshots take, and how far they reach.
 
+use std::path::Path;
+
 use zk_jute::Zxid;
 
 use crate::config::StoreConfig;
-use crate::disk::{Disk, DiskFile};
+use crate::disk::{Disk, DiskUsage};
 use crate::files;
-use crate::names::{Layout, Named};
+use crate::mutants::is_active;
+use crate::names::{Layout, Named, RECEIVED, is_leftover};
 
 /// Files of each kind that are measured, the newest first. A directory without purges can have very many.
 const MEASURED: usize = 64;
@@ -16,20 +19,60 @@ pub struct Footprint {
     pub logs: u64,
     pub snapshots: u64,
     pub newest_snapshot: u64,
+    /// The temporary files beside the snapshots.
+    pub unfinished: u64,
     pub snapshot_count: u64,
+    /// `None` if the file system does not report its size.
+    pub log_volume: Option<DiskUsage>,
+    pub snapshot_volume: Option<DiskUsage>,
 }
 
-/// Measures the files, on any thread. A file that cannot be read counts as empty: a purge may have removed it.
+impl Footprint {
+    /// Quotas divide one device into volumes, which then report sizes of their own.
+    pub fn is_one_volume(&self) -> bool {
+        let [logs, snapshots] = [self.log_volume, self.snapshot_volume].map(|volume| {
+            volume.map(|it| (it.total, if is_active("equal_volumes_are_one") { 0 } else { it.device }))
+        });
+        logs == snapshots
+    }
+}
+
+/// Measures the files, on any thread.
 pub fn footprint<D: Disk>(disk: &D, cfg: &StoreConfig) -> Footprint {
     let layout = Layout::new(cfg);
-    let length = |named: &Named| disk.open(&named.path, false).and_then(|mut file| file.size()).unwrap_or(0);
+    // `version-2` may be a link or a mount point, and is missing before the first start.
+    let usage = |dir: &Path, root: &Path| {
+        disk.usage(dir).or_else(|_| disk.usage(root)).ok().filter(|usage| usage.total > 0)
+    };
+    let volumes = || [usage(&layout.log_dir, &layout.log_root), usage(&layout.snap_dir, &layout.data_root)];
+    let length = |named: &Named| files::length_or_zero(disk, &named.path);
+
+    let before = volumes();
+    let temporary = disk
+        .list(&layout.snap_dir)
+        .unwrap_or_default()
+        .into_iter()
+        .filter(|name| is_leftover(name) || name.starts_with(RECEIVED));
+    let unfinished = temporary.map(|name| files::length_or_zero(disk, &layout.in_snap_dir(&name))).sum();
     let logs = files::list_logs(disk, &layout).unwrap_or_default();
     let snapshots = files::list_snapshots(disk, &layout).unwrap_or_default();
+    let (log_bytes, snapshot_bytes) = (
+        logs.iter().rev().take(MEASURED).map(length).sum(),
+        snapshots.iter().take(MEASURED).map(length).sum(),
+    );
+
+    // A file that comes or goes meanwhile must count as the member's or as free. Otherwise it would pass for another program's.
+    let after = volumes();
+    let most_free =
+        |volume: usize| [before[volume], after[volume]].into_iter().flatten().max_by_key(|usage| usage.free);
     Footprint {
-        logs: logs.iter().rev().take(MEASURED).map(length).sum(),
-        snapshots: snapshots.iter().take(MEASURED).map(length).sum(),
+        logs: log_bytes,
+        snapshots: snapshot_bytes,
         newest_snapshot: snapshots.first().map_or(0, length),
+        unfinished,
         snapshot_count: snapshots.len() as u64,
+        log_volume: most_free(0),
+        snapshot_volume: most_free(1),
     }
 }
 

@@ -88,14 +88,16 @@ pub use mem_disk::MemDisk;
 pub use member_files::{MemberFiles, MembersFile, check_members_file, text_before_damage};
 pub use offline::past::PastFiles;
 pub use offline::{check, repair_frames};
-pub use purge::{MIN_RETAIN, PurgeCheck, PurgePlan, purge_directories};
+pub use purge::plan::{Goal, Removal, Shortfall};
+pub use purge::{
+    CheckedSnapshot, MIN_RETAIN, PurgeStep, Purged, SnapshotCheck, purge_directories, spare_bytes,
+};
 pub use record::epoch_file::epoch_in;
 pub use record::hard_state_files::sync_hard_state;
 pub use record::lineage::read_lineage;
 pub use recovery::earlier_digest::{EarlierDigest, digest_before};
 pub use recovery::start::Recovered;
 pub use repair::Repair;
-pub use retained::headroom::{SpareFiles, spare_bytes, thin_quarantine};
 pub use retained::list::{
     RetainedData, RetainedKind, discard, discard_older_quarantines, list_retained, retained_of_kind,
 };

@@ -472,7 +472,7 @@ impl Disk for MemDisk {
         state.read()?;
         state.dir(dir)?;
         let total = state.capacity.unwrap_or(1 << 40);
-        Ok(DiskUsage { total, free: total.saturating_sub(state.used()), inodes_free: u64::MAX })
+        Ok(DiskUsage { total, free: total.saturating_sub(state.used()), inodes_free: u64::MAX, device: 0 })
     }
 }
 

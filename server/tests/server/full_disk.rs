@@ -355,7 +355,8 @@ fn a_snapshot_that_finds_no_headroom_costs_nothing_but_a_log_line() {
     std::fs::write(disk.dir.join("ballast"), vec![0_u8; (4096 - 900) << 10]).expect("ballast");
     let logs = dir.path().join("logs");
     std::fs::create_dir(&logs).expect("directory");
-    let mut member = Member::new(dir.path(), &format!("snapCount=1000\ndataLogDir={}", logs.display()));
+    let mut member =
+        Member::new(dir.path(), &format!("{IGNORE_SPACE}\nsnapCount=1000\ndataLogDir={}", logs.display()));
     let mut client = member.start();
     // The server may look at the disk in the moment in which the snapshot has filled it.
     write_with_headroom(&mut client, "n", 1500);

@@ -346,7 +346,6 @@ fn event_reason(step: &Step) -> &'static str {
         Step::Replace { .. } => "MemberReplaced",
         Step::Move { .. } => "MemberMoving",
         Step::Reschedule { .. } => "VolumeRescheduled",
-        Step::Purge { .. } => "MemberPurged",
         Step::AllowSelfRepair { .. } => "MemberHealingSet",
         Step::Zone { .. } => "MemberZoneSet",
         Step::Expand { .. } => "VolumeGrowing",

@@ -127,8 +127,6 @@ pub struct MemberMemory {
     pub disk_percent: Option<u64>,
     /// The sizes to which that reading refers.
     pub file_system: Option<FileSystemStatus>,
-    /// When it was last asked to remove old logs and snapshots.
-    pub purged_at: Option<Timestamp>,
     /// When it last had wrong data.
     pub diverged_at: Option<Timestamp>,
 }

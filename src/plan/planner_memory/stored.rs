@@ -76,11 +76,9 @@ impl PlannerMemory {
     /// The memory in the fields of `figures`, which has a row for each member, and has `migration` during one.
     pub(crate) fn stored_in(&self, mut figures: ZkEnsembleStatus) -> ZkEnsembleStatus {
         for row in &mut figures.members {
-            let MemberMemory { disk_percent, file_system, purged_at, diverged_at } =
-                self.member(MemberId(row.id));
+            let MemberMemory { disk_percent, file_system, diverged_at } = self.member(MemberId(row.id));
             row.disk = disk_percent.map(|share| format!("{share}%"));
             row.file_system = file_system;
-            row.purged_at = purged_at.map(Time);
             row.diverged_at = diverged_at.map(Time);
         }
         if let Some(migration) = &mut figures.migration {
@@ -183,7 +181,6 @@ fn read_member(row: &MemberStatus) -> MemberMemory {
     MemberMemory {
         disk_percent: row.disk.as_ref().and_then(|text| text.strip_suffix('%')?.parse().ok()),
         file_system: row.file_system,
-        purged_at: read_time(row.purged_at.as_ref()),
         diverged_at: read_time(row.diverged_at.as_ref()),
     }
 }

@@ -8,7 +8,7 @@
 //! overlapping. The gates in `gate.rs` do: they let a member that takes part stop only when all earlier steps have ended. Only a
 //! hibernation and the first start stop such members without them.
 //!
-//! Maintenance is outside this order. Whichever sub-reconciler acts, the operator grows volumes and purges old logs (`storage`),
+//! Maintenance is outside this order. Whichever sub-reconciler acts, the operator grows volumes (`storage`),
 //! takes new PVCs off failed nodes (`selected_node`), tells members their zones (`nodes`), and tells them whether they may repair
 //! themselves (`resync::permissions`). These steps stop no member and wait for none, and sub-reconcilers may depend on them.
 

@@ -1,4 +1,4 @@
-//! Keeps disks from filling up: members purge old files, volumes grow, and a leader with a full disk hands over.
+//! Keeps disks from filling up: volumes grow, and a leader with a full disk hands over. Members purge old files by themselves.
 //!
 //! Volumes grow without a gate, because a full disk may be the reason why a member is down.
 //!
@@ -22,30 +22,18 @@ use crate::observation::server_status::ServerStatus;
 use crate::observation::view::{MemberHealth, MemberView};
 use crate::step::Step;
 
-/// Seconds between two purges of one member. Files that one purge kept are still needed a moment later.
-const PURGE_SECONDS: i64 = 600;
 /// Seconds that a volume may take to grow before the status reports it, unless the platform reports a fault earlier.
 const SLOW_GROWTH_SECONDS: i64 = 300;
 /// Seconds that a file system gets to grow while its pod runs. Most file systems can. A full disk does not wait for that.
 const ONLINE_GROWTH_SECONDS: i64 = 120;
 
-/// The steps that grow volumes and purge old files, whichever sub-reconciler acts. There are none while the ensemble is paused,
+/// The steps that grow volumes, whichever sub-reconciler acts. There are none while the ensemble is paused,
 /// or before it has begun.
 pub(crate) fn maintenance(context: &ReconcileContext<'_>) -> Vec<Step> {
     if context.ensemble.reconciliation_paused() || context.observed.membership.is_none() {
         return Vec::new();
     }
-    let grow = context.observed.volumes.iter().filter_map(|(id, volume)| expand(context, *id, volume));
-    grow.chain(context.view.all().filter_map(|member| purge(context, member))).collect()
-}
-
-fn purge(context: &ReconcileContext<'_>, member: &MemberView<'_>) -> Option<Step> {
-    let last = context.ensemble.memory.member(member.id).purged_at;
-    let is_due = last.is_none_or(|last| context.now.duration_since(last).as_secs() >= PURGE_SECONDS);
-    if !member.is_short_of_disk() || !is_due {
-        return None;
-    }
-    Some(Step::Purge { member: member.id, reason: "its disk is nearly full".to_owned() })
+    context.observed.volumes.iter().filter_map(|(id, volume)| expand(context, *id, volume)).collect()
 }
 
 /// The number of bytes of a size in the resource. The API server has checked its form, so only a size beyond `u64` gives

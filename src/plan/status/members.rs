@@ -15,22 +15,13 @@ use crate::observation::view::{EnsembleView, MemberHealth, MemberView};
 use crate::planner_memory::MemberMemory;
 use crate::reconcilers::context::ReconcileContext;
 use crate::reconcilers::storage;
-use crate::step::Step;
 
-/// What to remember of `member`. `steps` are those that the operator takes in this reconcile.
-pub(super) fn remember(
-    context: &ReconcileContext<'_>,
-    member: &MemberView<'_>,
-    steps: &[Step],
-) -> MemberMemory {
+/// What to remember of `member`.
+pub(super) fn remember(context: &ReconcileContext<'_>, member: &MemberView<'_>) -> MemberMemory {
     let before = context.ensemble.memory.member(member.id);
-    let is_purged =
-        steps.iter().any(|step| matches!(step, Step::Purge { member: id, .. } if *id == member.id));
-
     MemberMemory {
         disk_percent: member.server_status().map_or(before.disk_percent, ServerStatus::disk_used_percent),
         file_system: storage::file_system(context, member),
-        purged_at: if is_purged { Some(context.now) } else { before.purged_at },
         diverged_at: repairs::diverged_at(context, member, before.diverged_at),
     }
 }

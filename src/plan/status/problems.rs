@@ -4,6 +4,7 @@
 //! Each reason is documented at [`Reason`]. A member's `absences` are the last periods in which it had no leader.
 
 use zk_crd::{Phase, Reason};
+use zk_member_api::DiskState;
 use zk_member_api::elections::FailedHandshake;
 
 use super::availability;
@@ -131,7 +132,14 @@ fn full_disks(context: &ReconcileContext<'_>) -> Option<Finding> {
         (false, _) => format!("The disks of {pods} are nearly full"),
     };
     let reason = if refuses_data { Reason::DiskFull } else { Reason::DiskPressure };
-    Some(Finding::new(reason, message).with_detail(disk_remedy(context, &short)))
+
+    // The members have the same data, so one stands for all.
+    let shortages = short.iter().filter_map(|member| Some((member.id, member.server_status()?)));
+    let fullest = shortages.rev().max_by_key(|(_, status)| status.disk() == DiskState::Critical);
+    let cause = fullest.and_then(|(id, status)| {
+        Some(format!("On {}, {}. ", context.pods([id]), status.disk_shortage.as_ref()?))
+    });
+    Some(Finding::new(reason, message).with_detail(cause.unwrap_or_default() + &disk_remedy(context, &short)))
 }
 
 /// How the members in `short` get more space: what the operator does, or else what the user must do.

@@ -23,7 +23,7 @@ pub(crate) fn remember(context: &ReconcileContext<'_>, decision: &Decision, step
     let mut next = PlannerMemory {
         configuration: observed.membership.is_some().then(|| view.membership.clone()),
         rollout: rollout(context),
-        members: view.all().map(|member| (member.id, members::remember(context, member, steps))).collect(),
+        members: view.all().map(|member| (member.id, members::remember(context, member))).collect(),
         handover: handover::remember(ensemble, view.leader().map(|leader| leader.my_id), steps, now),
         quorum_secret: stage_progress::remember(ensemble, observed, |revision| view.knows(revision)),
         storage_classes: storage_class::remember(context),

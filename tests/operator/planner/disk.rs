@@ -1,9 +1,9 @@
-//! Tests disks that fill up: purges, growth of volumes, and handovers.
+//! Tests disks that fill up: growth of volumes, and handovers.
 
 use zk_crd::{AutoExpandSpec, ConditionType, LogStorageSpec};
 use zk_plan::status::summary;
 use zk_plan::status::summary::Severity;
-use zk_plan::{DiskState, MemberId, ServerStatus, Volume};
+use zk_plan::{DiskShortage, DiskState, MemberId, ServerStatus, Volume};
 
 use crate::fake::{Fake, Quality, ensemble};
 
@@ -13,6 +13,22 @@ pub(crate) const GI: u64 = 1 << 30;
 fn nearly_full(server_status: &mut ServerStatus) {
     (server_status.disk_free_bytes, server_status.disk_total_bytes) = (5, 100);
     server_status.disk_state = DiskState::Low;
+}
+
+/// Says that half of the volume is free, and that the znodes are near the limit.
+fn full_of_znodes(server_status: &mut ServerStatus) {
+    (server_status.disk_free_bytes, server_status.disk_total_bytes) = (50, 100);
+    server_status.disk_state = DiskState::Low;
+    let directory = "/data".to_owned();
+    server_status.disk_shortage = Some(DiskShortage {
+        directory,
+        total: 100,
+        free: 50,
+        snapshots: 40,
+        logs: 10,
+        retained: 0,
+        data_percent: Some(90),
+    });
 }
 
 /// Three members with volumes of 20 GiB.
@@ -35,14 +51,31 @@ fn storage(fake: &mut Fake) -> (String, String) {
 }
 
 #[test]
-fn a_disk_that_fills_up_is_purged_at_once_and_then_every_ten_minutes() {
+fn a_disk_that_fills_up_is_reported_with_what_takes_its_space_and_left_to_its_member() {
     let mut fake = Fake::settled(ensemble(3, 0));
-    fake.member(2).lie = Some(nearly_full);
-    fake.run(250);
-    assert_eq!(fake.admin_actions(), ["purge zoo-2"]);
-    fake.run(100);
-    assert_eq!(fake.admin_actions(), ["purge zoo-2", "purge zoo-2"]);
-    assert_eq!(storage(&mut fake).0, "DiskPressure");
+    fake.member(2).lie = Some(full_of_znodes);
+    fake.run(350);
+    assert_eq!(fake.admin_actions(), [""; 0]);
+
+    let (reason, message) = storage(&mut fake);
+    assert_eq!(reason, "DiskPressure");
+    assert!(
+        message.contains(
+            "On zoo-2, the volume of /data has 40 % snapshots, 10 % logs, and the znodes have 90 %"
+        ),
+        "{message}"
+    );
+}
+
+/// A member refuses growth long before its volume is full.
+#[test]
+fn a_volume_grows_when_the_znodes_near_its_limit() {
+    let mut fake = with_volumes(Some(true));
+    fake.member(2).lie = Some(full_of_znodes);
+    let (step, max) = ("10Gi".to_owned(), "30Gi".to_owned());
+    fake.spec().storage.auto_expand = Some(AutoExpandSpec { threshold: 80, step, max });
+    fake.run(10);
+    assert_eq!(sizes(&fake), [20, 30, 20]);
 }
 
 /// Fault of others: growth waited for a healthy ensemble, which the full disk kept from becoming one.

@@ -7,8 +7,9 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from kazoo.exceptions import SystemZookeeperError
 from zkharness.clients import client
-from zkharness.servers import OURS, Member, wait_until
+from zkharness.servers import OURS, Member, server_binary, wait_until
 
 MIB = 1 << 20
 
@@ -46,3 +47,41 @@ def test_old_logs_that_leave_no_room_for_a_snapshot_go_with_the_oldest_one(volum
     with client(member.start().address) as zk:
         assert zk.get("/n0")[0] == value
     member.kill()
+
+
+def run(*arguments: object) -> subprocess.CompletedProcess[str]:
+    return subprocess.run([server_binary(), *map(str, arguments)], capture_output=True, text=True, check=True)
+
+
+def test_the_status_says_that_a_leak_is_refused_and_what_takes_the_space(volume: Path) -> None:
+    member = Member(volume, OURS).start()
+    (volume / "ballast").write_bytes(bytes(280 * MIB))
+    with client(member.address) as zk:
+        zk.create("/leak")
+        with pytest.raises(SystemZookeeperError):
+            for _ in range(400):
+                zk.create("/leak/", bytes(MIB // 4), sequence=True)
+
+        def warning() -> str:
+            return run("status", "--config", member.config).stderr
+
+        wait_until(lambda: "writes that add data are refused" in warning(), 10, "the status says so")
+        assert f"the volume of {member.data} has 70 % other files, " in warning()
+
+        zk.delete("/leak", recursive=True)
+        wait_until(lambda: not warning(), 20, "the warning ends")
+        zk.create("/new", bytes(MIB // 4))
+    assert "no space left" not in member.log.read_text()
+    member.kill()
+
+
+def test_cleanup_names_a_corrupt_snapshot(tmp_path: Path) -> None:
+    member = Member(tmp_path, OURS, settings={"snapCount": 2}).start()
+    with client(member.address) as zk:
+        wait_until(lambda: zk.create("/n", sequence=True) and member.log.read_text().count("snapshot written") > 4, 30, "snapshots")
+    member.stop()
+    newest = max(member.log_folder.glob("snapshot.*"), key=lambda file: int(file.suffix[1:], 16))
+    newest.write_bytes(newest.read_bytes().replace(b"/n0", b"/m0"))
+
+    assert f"Not counting this snapshot: {newest}" in run("cleanup", member.data, "-n", 3).stdout
+    assert newest.exists() and len(list(member.log_folder.glob("snapshot.*"))) == 4

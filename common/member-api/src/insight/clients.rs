@@ -45,6 +45,9 @@ pub struct PublicState {
     /// What keeps this member from serving, as the rest of a sentence that begins with its name. None if it serves, or if it
     /// only lacks a quorum.
     pub obstacle: Option<String>,
+    /// That its disk is short of space, or that writes are refused for lack of it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disk_warning: Option<String>,
     /// The ids of all members.
     pub members: Vec<i64>,
     /// Connections with a session.

@@ -3,37 +3,39 @@
 //! The member takes snapshots so that a purge can remove logs. If its appends outrun the snapshots, they are
 //! held in memory until a snapshot has freed space: see `zab/member/space.rs`. The adapter measures the free space.
 //!
-//! A leader with hardly any free space (`DiskHeadroom::Critical`) hands over if the followers with ample space are a quorum. As long
+//! A leader with hardly any headroom (`DiskHeadroom::Critical`) hands over if the followers with ample space are a quorum. As long
 //! as such a member leads, or each quorum needs one (`zab/write_space.rs`), the leader refuses writes that add data. Writes that
 //! replace data go on until half of the critical space is left. The rest is for deletes and sessions.
 
 use super::handover_pause::HandoverPause;
 use super::{CtxParts, Peer, RoleState};
+use crate::effect::{Effect, Observation};
 use crate::mutants::mutant;
 use crate::space::{DiskHeadroom, DiskSpace};
 use crate::zab::leader::LeaderPhase;
 use crate::zab::learner::LearnerStage;
 
 impl Peer {
-    /// The adapter has measured the free space.
-    pub(super) fn headroom_changed(&mut self, parts: &mut CtxParts<'_>, headroom: DiskHeadroom) {
-        self.member.headroom = headroom;
-        self.member.publish_disk_full();
-        if headroom != DiskHeadroom::Critical {
-            // The disk has room again, so the next shortage leads to a handover at once.
-            self.handover_pause = HandoverPause::default();
-            // The member may be backing off because its disk was full.
-            if matches!(self.role, RoleState::DiskBackoff(_)) {
-                self.load(parts);
-            }
-        }
-    }
-
     /// The adapter has measured the volumes. It does so before it reports a snapshot, and often while space is low.
     pub(super) fn space_measured(&mut self, parts: &mut CtxParts<'_>, space: &DiskSpace) {
-        self.member.space_measured(space);
+        let (before, headroom_before) = (self.member.disk, self.member.disk_headroom());
+        let report = self.member.space_measured(space);
+        if report.headroom() != headroom_before {
+            parts.out.emit(Effect::Observe(Observation::DiskHeadroom(Box::new(report))));
+        }
+        if headroom_before == DiskHeadroom::Critical && report.headroom() != DiskHeadroom::Critical {
+            // The next shortage leads to a handover at once.
+            self.handover_pause = HandoverPause::default();
+        }
+
+        // The member may be backing off because its disk was full.
+        let has_gained = before.is_some_and(|before| report.by_free_space() < before.by_free_space());
+        if has_gained && matches!(self.role, RoleState::DiskBackoff(_)) {
+            self.load(parts);
+        }
+
         if self.serves() == Some(true) {
-            self.member.shared.set_snapshot_bytes(self.member.snapshot_bytes());
+            self.member.shared.set_snapshot_bytes(report.data_bytes);
             parts.ctx(&mut self.member).snapshot_if_due();
         }
         // Old files can go only after another snapshot, and that needs a new transaction. A tick makes one. A leader ticks often
@@ -82,7 +84,7 @@ impl Peer {
     /// ensemble changes its members, does not.
     pub(super) fn hand_over_if_full(&mut self, parts: &mut CtxParts<'_>) {
         // While the members change (`seen` is the proposed configuration), new voters may still need this leader's data.
-        if self.member.headroom != DiskHeadroom::Critical
+        if self.member.disk_headroom() != DiskHeadroom::Critical
             || self.drain.is_some()
             || self.member.members().seen.is_some()
         {

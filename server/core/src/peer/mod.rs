@@ -281,7 +281,6 @@ impl Peer {
             Input::Tick => {}
             Input::Drain => self.begin_drain(parts),
             Input::Action { id, action } => self.accept_action(parts, id, action),
-            Input::Headroom(headroom) => self.headroom_changed(parts, headroom),
             Input::Resident(bytes) => {
                 self.member.resident_measured(bytes);
                 self.watch_guard.check(&mut parts.ctx(&mut self.member));

@@ -75,6 +75,9 @@ impl Peer {
             },
             memory_full: self.primary().is_some_and(|primary| primary.is_memory_full(member)),
             quorum_disk_full: member.follower_space.of_quorum().is_full,
+            refuses_for_disk: matches!(self.role, RoleState::Leading(_) | RoleState::Standalone(_))
+                && member.write_space().is_full,
+            disk: member.disk.map(Box::new),
             // A follower with a slow disk takes no clients. The flag gives that reason, so a member that serves omits it.
             disk_slow: member.disk_lag.is_slow() && !member.shared.is_serving(),
         }

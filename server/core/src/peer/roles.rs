@@ -118,7 +118,7 @@ impl Peer {
             }
             // A leader also hands over by itself, if its disk lags behind those of a quorum or is nearly full.
             EndCause::HandOver if self.member.disk_lag.is_slow() => EndCause::SlowDisk,
-            EndCause::HandOver if self.member.headroom == DiskHeadroom::Critical => EndCause::FullDisk,
+            EndCause::HandOver if self.member.disk_headroom() == DiskHeadroom::Critical => EndCause::FullDisk,
             cause => cause,
         }
     }

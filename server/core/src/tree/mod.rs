@@ -207,6 +207,16 @@ impl DataTree {
         (self.nodes.sums().size + self.node(ROOT).map_or(0, |root| root.data_len())) as u64
     }
 
+    /// An estimate of a snapshot, without compression. An ACL takes more in memory than there.
+    pub fn snapshot_bytes(&self) -> u64 {
+        /// The bytes of a node beside its path and data, and those of a session.
+        const STORED_NODE: usize = 80;
+        const STORED_SESSION: usize = 12;
+
+        let fixed = self.node_count() * STORED_NODE + self.sessions.len() * STORED_SESSION;
+        self.approximate_data_size() + (fixed + self.acls.footprint()) as u64
+    }
+
     /// Bytes of memory that the nodes, their ACLs and the sessions take.
     pub fn footprint(&self) -> usize {
         self.nodes.sums().footprint + self.acls.footprint() + self.footprint_of_sessions()

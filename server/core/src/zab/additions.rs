@@ -28,7 +28,9 @@ pub(super) const HEADROOM: NumberAddition<usize> = NumberAddition::named("memory
 pub(super) const HEADROOM_WITHOUT_WATCHES: NumberAddition<usize> = NumberAddition::named("memory-idle");
 /// FOLLOWERINFO and PING of a learner whose disk runs short: the bytes of data that its log still takes.
 pub(super) const DISK_FOR_DATA: NumberAddition<u64> = NumberAddition::named("disk");
-/// FOLLOWERINFO and PING of a learner: its free space is below `disk.criticalBytes`.
+/// FOLLOWERINFO and PING of a learner: the largest snapshot that its disk allows, in bytes.
+pub(super) const DISK_DATA_MAX: NumberAddition<u64> = NumberAddition::named("disk-snapshot");
+/// FOLLOWERINFO and PING of a learner: its disk takes no write that adds data.
 pub(super) const DISK_FULL: FlagAddition = FlagAddition("disk-full");
 /// FOLLOWERINFO: the learner has the extensions of ClickHouse Keeper.
 pub(super) const HAS_EXTENSIONS: FlagAddition = FlagAddition("keeper");

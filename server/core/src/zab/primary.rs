@@ -212,6 +212,7 @@ impl Primary {
             data_max: ctx.member.memory.headroom_of_all(),
             disk_full: space.is_full,
             carried_max: space.for_data,
+            snapshot_max: space.data_max,
         };
 
         self.next_zxid(ctx)

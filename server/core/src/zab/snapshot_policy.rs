@@ -160,11 +160,9 @@ impl SnapshotPolicy {
         self.budget.log.saturating_mul(2)
     }
 
-    /// True if a log with `unapplied` bytes after the tree may grow, or if no snapshot would end the wait.
+    /// True if a log with `unapplied` bytes after the tree is within its budget.
     pub(crate) const fn allows(&self, unapplied: u64) -> bool {
-        let is_within_budget = self.covering + self.written.bytes + unapplied <= self.log_max();
-        let snapshot_can_help = self.budget.fits || self.is_in_flight();
-        is_within_budget || !snapshot_can_help
+        self.covering + self.written.bytes + unapplied <= self.log_max()
     }
 
     /// Sets whether a load has found transactions in the log after the newest snapshot.
@@ -242,7 +240,7 @@ mod tests {
         policy.count(500);
         assert!(policy.is_due(now.plus_ms(1_000)), "without a pause");
         policy.set_budget(DiskBudget { log: 100, fits: false, renewals: 0 });
-        assert!(!policy.is_due(now) && policy.allows(0), "a snapshot that does not fit ends no wait");
+        assert!(!policy.is_due(now), "it would not fit");
     }
 
     /// Faults: small writes beside a large tree wrote ten times their log in snapshots, and large multis caused none.

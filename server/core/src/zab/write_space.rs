@@ -1,7 +1,7 @@
 //! How much data the disks of an ensemble still take.
 //!
 //! A write commits only if a quorum logs it. A voter whose disk has filled up logs nothing, not even the deletes that would free
-//! space. So a learner reports when its disk runs short, and the leader admits only the data that fits on the disks of a quorum. The
+//! space. So a learner reports how much data its disk allows, and when it runs short, and the leader admits only the data that fits on the disks of a quorum. The
 //! full disks of a minority stop no write.
 
 use std::collections::BTreeMap;
@@ -10,7 +10,7 @@ use std::iter;
 use zk_jute::ServerId;
 use zk_jute::quorum::QuorumPacket;
 
-use super::additions::{DISK_FOR_DATA, DISK_FULL};
+use super::additions::{DISK_DATA_MAX, DISK_FOR_DATA, DISK_FULL};
 use crate::config::QuorumVerifier;
 
 /// What a disk still takes of the writes of clients.
@@ -20,62 +20,65 @@ pub(crate) struct WriteSpace {
     pub is_full: bool,
     /// The bytes of data that writes may still carry, even if they replace as many.
     pub for_data: u64,
+    /// See [`crate::space::DiskSpace::data_max`].
+    pub data_max: u64,
+}
+
+impl Default for WriteSpace {
+    fn default() -> Self {
+        Self::AMPLE
+    }
 }
 
 impl WriteSpace {
-    pub(crate) const AMPLE: Self = Self { is_full: false, for_data: u64::MAX };
+    pub(crate) const AMPLE: Self = Self { is_full: false, for_data: u64::MAX, data_max: u64::MAX };
 
     /// Adds it to a packet for the leader.
     pub(crate) fn add_to(self, packet: QuorumPacket) -> QuorumPacket {
-        let limit = Some(self.for_data).filter(|bytes| *bytes < Self::AMPLE.for_data);
-        DISK_FULL.add_if(DISK_FOR_DATA.add_some(packet, limit), self.is_full)
+        let limit = |bytes: u64| Some(bytes).filter(|bytes| *bytes < u64::MAX);
+        let packet = DISK_DATA_MAX
+            .add_some(DISK_FOR_DATA.add_some(packet, limit(self.for_data)), limit(self.data_max));
+        DISK_FULL.add_if(packet, self.is_full)
     }
 
     /// A learner that reports nothing, such as a Java server, counts as having ample space.
     pub(crate) fn read(packet: &QuorumPacket) -> Self {
-        let for_data = DISK_FOR_DATA.read(packet).unwrap_or(Self::AMPLE.for_data);
-        Self { is_full: DISK_FULL.is_set(packet), for_data }
+        Self {
+            is_full: DISK_FULL.is_set(packet),
+            for_data: DISK_FOR_DATA.read(packet).unwrap_or(u64::MAX),
+            data_max: DISK_DATA_MAX.read(packet).unwrap_or(u64::MAX),
+        }
     }
 
-    /// What is left after writes of so many bytes. [`Self::AMPLE`] is no number of bytes, so it does not shrink.
-    pub(crate) fn after(self, bytes: u64) -> Self {
-        if self == Self::AMPLE {
-            self
-        } else {
-            Self { for_data: self.for_data.saturating_sub(bytes), ..self }
-        }
+    const fn is_short(self) -> bool {
+        self.is_full || self.for_data < u64::MAX
+    }
+
+    /// What is left after writes of so many bytes. Space that is not short is no number of bytes, so it does not shrink.
+    pub(crate) const fn after(self, bytes: u64) -> Self {
+        if self.is_short() { Self { for_data: self.for_data.saturating_sub(bytes), ..self } } else { self }
     }
 
     /// What both disks take.
     pub(crate) fn and(self, other: Self) -> Self {
-        Self { is_full: self.is_full || other.is_full, for_data: self.for_data.min(other.for_data) }
-    }
-}
-
-/// A [`WriteSpace`] as a position in the leader's log, so that an append changes one counter and no report.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-struct Limit {
-    is_full: bool,
-    /// The value of [`FollowerSpace::appended`] at which the space for data ends.
-    ends_at: u64,
-}
-
-impl Default for Limit {
-    /// No limit.
-    fn default() -> Self {
-        Self { is_full: false, ends_at: u64::MAX }
+        Self {
+            is_full: self.is_full || other.is_full,
+            for_data: self.for_data.min(other.for_data),
+            data_max: self.data_max.min(other.data_max),
+        }
     }
 }
 
 /// What a leader knows of the disks of its followers.
 #[derive(Debug, Default)]
 pub(crate) struct FollowerSpace {
-    /// The bytes of all transactions that this member has appended.
+    /// The bytes of all transactions that this member has appended. The spaces below count from its first one, so that an append
+    /// changes this counter and no report.
     appended: u64,
     /// Bound: the voters. One without a link is missing, because it logs nothing.
-    reported: BTreeMap<ServerId, Limit>,
+    reported: BTreeMap<ServerId, WriteSpace>,
     /// The limit of the followers with the most space that are a quorum with the leader.
-    of_quorum: Limit,
+    of_quorum: WriteSpace,
 }
 
 impl FollowerSpace {
@@ -93,44 +96,45 @@ impl FollowerSpace {
         leader: ServerId,
         quorum: &QuorumVerifier,
     ) {
-        if let Some(WriteSpace { is_full, for_data }) = space {
-            self.reported.insert(learner, Limit { is_full, ends_at: self.appended.saturating_add(for_data) });
+        if let Some(space) = space {
+            self.reported.insert(
+                learner,
+                WriteSpace { for_data: self.appended.saturating_add(space.for_data), ..space },
+            );
         } else {
             self.reported.remove(&learner);
         }
         self.reported.retain(|sid, _| quorum.is_voter(*sid));
 
-        let is_quorum_of = |counts: &dyn Fn(&Limit) -> bool| {
+        let is_quorum_of = |counts: &dyn Fn(&WriteSpace) -> bool| {
             let followers = self.reported.iter().filter(|(_, limit)| counts(limit)).map(|(sid, _)| *sid);
             quorum.is_quorum(iter::once(leader).chain(followers))
         };
 
         // If the linked voters are no quorum, no write commits, and disks are not the reason.
         let is_full = is_quorum_of(&|_| true) && !is_quorum_of(&|limit| !limit.is_full);
-        let ends = self.reported.values().map(|limit| limit.ends_at).chain([u64::MAX]);
-        let latest_end = ends.filter(|end| is_quorum_of(&|limit| limit.ends_at >= *end)).max();
-
-        self.of_quorum = Limit { is_full, ends_at: latest_end.unwrap_or(u64::MAX) };
+        let best = |bytes: fn(&WriteSpace) -> u64| {
+            let reported = self.reported.values().map(bytes).chain([u64::MAX]);
+            reported.filter(|least| is_quorum_of(&|limit| bytes(limit) >= *least)).max().unwrap_or(u64::MAX)
+        };
+        self.of_quorum =
+            WriteSpace { is_full, for_data: best(|it| it.for_data), data_max: best(|it| it.data_max) };
     }
 
     /// What the disks of the best quorum take, besides the leader's own.
-    pub(crate) fn of_quorum(&self) -> WriteSpace {
-        self.left_of(self.of_quorum)
+    pub(crate) const fn of_quorum(&self) -> WriteSpace {
+        self.of_quorum.after(self.appended)
     }
 
     /// What the disk of one learner takes. An observer is part of no quorum, so its report is not kept, and it counts as having ample space.
     pub(crate) fn of(&self, learner: ServerId) -> WriteSpace {
-        self.reported.get(&learner).map_or(WriteSpace::AMPLE, |limit| self.left_of(*limit))
+        self.reported.get(&learner).map_or(WriteSpace::AMPLE, |limit| limit.after(self.appended))
     }
 
     /// True if the followers with ample space are a quorum without the leader. One that runs short may be full a moment later.
     pub(crate) fn suffices_alone(&self, quorum: &QuorumVerifier) -> bool {
-        let ample = self.reported.iter().filter(|(_, limit)| **limit == Limit::default());
+        let ample = self.reported.iter().filter(|(_, limit)| !limit.is_short());
         quorum.is_quorum(ample.map(|(sid, _)| *sid))
-    }
-
-    fn left_of(&self, limit: Limit) -> WriteSpace {
-        WriteSpace { is_full: limit.is_full, for_data: limit.ends_at }.after(self.appended)
     }
 }
 
@@ -183,7 +187,7 @@ mod tests {
             for _ in 0..100 {
                 let learner = learners[below(learners.len() as u64) as usize];
                 let for_data = below(400);
-                let short = WriteSpace { is_full: for_data < FULL_BELOW, for_data };
+                let short = WriteSpace { is_full: for_data < FULL_BELOW, for_data, data_max: below(400) };
                 let report = [None, Some(WriteSpace::AMPLE), Some(short), Some(short)][below(4) as usize];
                 let heard = match mutant {
                     Some(Mutant::LostLearnerKept) => report.or_else(|| disks.get(&learner).copied()),
@@ -208,6 +212,11 @@ mod tests {
                     assert_eq!(
                         is_admitted,
                         !can_commit || is_majority(&|disk| bytes <= disk.for_data),
+                        "{seed}"
+                    );
+                    assert_eq!(
+                        bytes <= known.of_quorum().data_max,
+                        !can_commit || is_majority(&|disk| bytes <= disk.data_max),
                         "{seed}"
                     );
                     assert_eq!(

@@ -13,18 +13,7 @@ fn with_held_append() -> (World, SessionId, i32) {
     world.run_ms(10);
     world.snapshots_hang = true;
     let volume = Volume { total: 16_000, free: 16_000 };
-    let space = DiskSpace {
-        logs: volume,
-        snapshots: volume,
-        log_bytes: 0,
-        snapshot_bytes: 0,
-        newest_snapshot_bytes: 0,
-        snapshot_count: 3,
-        low: None,
-        critical: None,
-        retain: 3,
-        damaged_periods: 0,
-    };
+    let space = DiskSpace { snapshot_count: 3, snapshot_bytes: 100_000, ..DiskSpace::on(volume) };
     world.input(1, Input::Space(Box::new(space)));
     let session = world.create_session(1);
     let waits = (1..100).find(|xid| world.try_create(1, session, *xid, &format!("/n{xid}")).is_none());

@@ -1,8 +1,8 @@
 //! What the administrator, or an accident, does to the files of a stopped member.
 
-use crate::disk::{SimDisk, Times};
+use crate::disk::{LOG_DIR, SimDisk, Times};
 use crate::prng::Prng;
-use crate::storage::{INITIALIZE, LOG_DIR, store_config};
+use crate::storage::{INITIALIZE, store_config};
 use crate::world::World;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -5,6 +5,7 @@
 
 mod inode;
 mod model;
+mod volumes;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -16,6 +17,7 @@ use zk_store::disk::{Disk, DiskFile, DiskUsage};
 pub use self::inode::{Tear, Times};
 use self::model::Model;
 pub use self::model::Planned;
+pub use self::volumes::{LOG_DIR, Volumes};
 use crate::prng::Prng;
 
 /// Bytes reported as the size of a disk without a limit: 1 GiB.
@@ -124,14 +126,9 @@ impl SimDisk {
         self.model().limit(bytes);
     }
 
-    /// Allows `bytes` in all while `work` runs, unless the disk has a limit already.
-    pub fn within(&self, bytes: Option<u64>, work: impl FnOnce()) {
-        if bytes.is_none() || self.model().capacity().is_some() {
-            return work();
-        }
-        self.limit(bytes.map(|bytes| bytes as usize));
-        work();
-        self.limit(None);
+    /// Gives the disk a size, or divides it into two volumes.
+    pub fn set_volumes(&self, volumes: Option<Volumes>) {
+        self.model().volumes = volumes;
     }
 
     /// Bytes occupied.
@@ -255,10 +252,12 @@ impl Disk for SimDisk {
         Some(self.model().copies << 32 | born.cast_signed())
     }
 
-    fn usage(&self, _dir: &Path) -> io::Result<DiskUsage> {
-        let model = self.model();
-        let total = model.capacity().map_or(UNLIMITED, |capacity| capacity as u64);
-        Ok(DiskUsage { total, free: total.saturating_sub(model.used() as u64), inodes_free: u64::MAX })
+    fn usage(&self, dir: &Path) -> io::Result<DiskUsage> {
+        let (model, dir) = (self.model(), text(dir));
+        let (size, used) = model.volume_of(&dir);
+        let total = size.map_or(UNLIMITED, |size| size as u64);
+        let device = model.is_on_log_volume(&dir).into();
+        Ok(DiskUsage { total, free: total.saturating_sub(used as u64), inodes_free: u64::MAX, device })
     }
 }
 

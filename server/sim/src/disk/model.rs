@@ -13,6 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use super::inode::{Inode, Tear};
+use super::volumes::{LOG_DIR, Volumes};
 use crate::prng::Prng;
 
 /// A change of a directory that no directory sync covers yet.
@@ -49,7 +50,9 @@ pub(super) struct Model {
     durable_names: BTreeMap<String, u64>,
     /// In order, for all directories; each change belongs to the parent of its path.
     changes: Vec<NameChange>,
+    /// A fault has left so many bytes in all, whatever the volumes have.
     capacity: Option<usize>,
+    pub(super) volumes: Option<Volumes>,
     /// Bytes reserved by files that a name or a handle reaches.
     used: usize,
     /// Files whose space is free again though a power cut could still bring them back.
@@ -78,6 +81,7 @@ impl Model {
             durable_names: BTreeMap::new(),
             changes: Vec::new(),
             capacity: None,
+            volumes: None,
             used: 0,
             freed: BTreeSet::new(),
             planned: Vec::new(),
@@ -101,7 +105,7 @@ impl Model {
         if !self.dirs.contains(parent(path)) {
             return Err(missing(path));
         }
-        if self.capacity.is_some_and(|capacity| self.used >= capacity) {
+        if self.headroom(path) == 0 {
             return Err(full(path));
         }
         let inode = self.next_inode;
@@ -161,7 +165,7 @@ impl Model {
     pub(super) fn write(&mut self, path: &str, inode: u64, at: usize, bytes: &[u8]) -> io::Result<()> {
         self.begin("write", path)?;
         self.unreadable.take_if(|(file, byte)| *file == inode && (at..at + bytes.len()).contains(byte));
-        let headroom = self.headroom();
+        let headroom = self.headroom(path);
         let file = self.inodes.get_mut(&inode).ok_or_else(|| missing(path))?;
         if writes_nothing_anew() && file.reads_as(at, bytes) {
             return Ok(());
@@ -186,7 +190,7 @@ impl Model {
 
     pub(super) fn allocate(&mut self, path: &str, inode: u64, end: usize) -> io::Result<()> {
         self.begin("allocate", path)?;
-        let headroom = self.headroom();
+        let headroom = self.headroom(path);
         let file = self.inodes.get_mut(&inode).ok_or_else(|| missing(path))?;
         let growth = file.growth(end, 0);
         if growth > headroom {
@@ -379,10 +383,6 @@ impl Model {
         self.unreadable = self.names.get(path).map(|inode| (*inode, at));
     }
 
-    pub(super) const fn capacity(&self) -> Option<usize> {
-        self.capacity
-    }
-
     pub(super) fn limit(&mut self, capacity: Option<usize>) {
         self.capacity = capacity;
     }
@@ -453,8 +453,30 @@ impl Model {
         self.freed = free.iter().map(|(id, _)| **id).collect();
     }
 
-    fn headroom(&self) -> usize {
-        self.capacity.map_or(usize::MAX, |capacity| capacity.saturating_sub(self.used))
+    pub(super) fn is_on_log_volume(&self, path: &str) -> bool {
+        self.volumes.is_some_and(|volumes| volumes.logs.is_some()) && path.starts_with(LOG_DIR)
+    }
+
+    /// The size of the volume that has `path`, and the bytes that are in use there.
+    pub(super) fn volume_of(&self, path: &str) -> (Option<usize>, usize) {
+        let (None, Some(Volumes { data, logs, .. })) = (self.capacity, self.volumes) else {
+            return (self.capacity, self.used);
+        };
+        let on_log_volume = self.names.iter().filter(|(name, _)| self.is_on_log_volume(name));
+        let used_by_logs: usize =
+            on_log_volume.filter_map(|(_, inode)| self.inodes.get(inode)).map(Inode::reserved).sum();
+        match logs.filter(|_| self.is_on_log_volume(path)) {
+            Some(logs) => (Some(logs as usize), used_by_logs),
+            None => (Some(data as usize), self.used - used_by_logs),
+        }
+    }
+
+    fn headroom(&self, path: &str) -> usize {
+        if self.capacity.is_none() && self.volumes.is_none_or(|volumes| !volumes.are_enforced) {
+            return usize::MAX;
+        }
+        let (size, used) = self.volume_of(path);
+        size.map_or(usize::MAX, |size| size.saturating_sub(used))
     }
 
     fn opened(&mut self, inode: u64) -> u64 {

@@ -18,6 +18,7 @@ pub mod memory;
 pub mod model;
 pub mod replies;
 pub mod sessions;
+pub(crate) mod space;
 pub mod streams;
 pub mod trees;
 mod violation;

@@ -11,6 +11,7 @@ use zk_core::config::{EpochSpan, OnUnusable, Rules, Timing};
 use zk_core::intake::IntakeLimits;
 
 use crate::clock::MS;
+use crate::disk::Volumes;
 use crate::net::Delays;
 use crate::options::{Options, Slowness};
 use crate::storage::INITIALIZE;
@@ -67,7 +68,9 @@ impl Player {
                 "no-hold" => options.hold_connections = false,
                 "autocreate" => options.autocreate = true,
                 "purge" => options.purge = true,
-                "volume" => (options.volume, options.prealloc) = (Some(number(words.next())?), 0),
+                "volume" => {
+                    (options.volumes, options.prealloc) = (Some(Volumes::nominal(number(words.next())?)), 0)
+                }
                 "keeper" => options.keeper = true,
                 "wait-unusable" => options.on_unusable = OnUnusable::Wait,
                 // Empty directories without the marker that allows an empty database.
@@ -116,7 +119,7 @@ pub(crate) fn plain(voters: u64) -> Options {
         streams_snapshots: false,
         concurrent_syncs: 10,
         purge: false,
-        volume: None,
+        volumes: None,
         prealloc: 4096,
         delays: Delays { least: MS, most: MS },
         disk_least: MS,

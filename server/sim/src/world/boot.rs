@@ -52,6 +52,7 @@ impl World {
         self.finds_its_fence(id);
         self.net.reconnect_votes(now, id);
         self.carry_out(id, effects);
+        self.watch_space(id);
         self.settle(id);
     }
 

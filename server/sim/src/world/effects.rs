@@ -242,6 +242,7 @@ impl World {
             | Observation::QuotaExceeded { .. }
             | Observation::MemoryGuard { .. }
             | Observation::QuorumDiskGuard { .. }
+            | Observation::DiskHeadroom(_)
             | Observation::LogLine(_) => {}
         }
         self.transcribe(id, observation);
@@ -340,6 +341,7 @@ fn observation_line(observation: &Observation) -> String {
         Observation::Acknowledged { by, zxid } => format!("{by} has {zxid}"),
         Observation::MemoryGuard { full, .. } => format!("memory is full: {full}"),
         Observation::QuorumDiskGuard { full } => format!("the disks of a quorum are full: {full}"),
+        Observation::DiskHeadroom(report) => format!("disk headroom: {:?}", report.headroom()),
         Observation::Diverged(why) => format!("has diverged: {why}"),
         Observation::Receiving { .. } | Observation::Received => format!("{observation:?}"),
         Observation::LogLine(text) => text.to_string(),

@@ -1,10 +1,10 @@
 //! Random faults: which one strikes next, and when it ends.
 
-use zk_core::input::{DiskHeadroom, Input};
+use zk_core::input::Input;
 
 use super::World;
 use crate::clock::{MS, Nanos};
-use crate::disk::{Planned, Tear};
+use crate::disk::{Planned, Tear, Volumes};
 use crate::event::{Event, Repair};
 use crate::history::Outcome;
 use crate::options::FaultKind;
@@ -37,6 +37,8 @@ const STEPS: [Step; 7] = [
     Step::Configured,
 ];
 
+const GROWTH: u64 = 16;
+
 impl World {
     /// Begins the phase with faults.
     pub fn begin_faults(&mut self) {
@@ -57,7 +59,10 @@ impl World {
         self.net.heal(now);
         self.damage_many();
         for id in self.options.machines() {
+            // Retained data can leave a small volume no room for more znodes, and a person then grows it.
+            let grown = self.options.volumes.map(|volumes| Volumes::nominal(GROWTH * volumes.data));
             let node = self.node_mut(id);
+            node.disk.set_volumes(grown);
             node.disk.limit(None);
             node.disk.clear_plan();
             node.disk_slowness = 1;
@@ -318,7 +323,8 @@ impl World {
         self.event_queue.after(delay, Event::Repair(Repair::FreeDisk(node)));
         // Half of the time the member is told in time.
         if delay.is_multiple_of(2 * MS) {
-            self.input(node, Input::Headroom(DiskHeadroom::Critical));
+            self.report_space(node);
+            self.settle(node);
         }
     }
 

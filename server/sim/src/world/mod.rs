@@ -18,7 +18,8 @@ mod session_secret;
 mod space;
 mod storage;
 
-use zk_core::input::{DiskHeadroom, Input};
+use zk_core::input::Input;
+use zk_core::space::{DiskSpace, Volume};
 
 use self::faults::Step;
 pub(crate) use self::operator::reconfig;
@@ -58,6 +59,10 @@ pub struct World {
     pub(crate) faults_enabled: bool,
     /// Processes that end are started again.
     pub(crate) supervised: bool,
+    /// So many of a thousand reads of a purge fail.
+    pub(crate) failing_reads: u64,
+    /// The first write that has found no space.
+    pub(crate) lacks_space: Option<String>,
     pub(crate) counters: Counters,
     /// How long the ensemble took to converge after the faults.
     pub(crate) calmed: Nanos,
@@ -86,6 +91,11 @@ pub struct Counters {
     pub power_cuts: u64,
     pub faults: u64,
     pub snapshots: u64,
+    /// Snapshots that a purge has read, and purges that have kept fewer than three.
+    pub checked_snapshots: u64,
+    pub snapshots_given_up: u64,
+    /// Writes that were refused for lack of disk space.
+    pub refused_writes: u64,
     pub diffs: u64,
     /// DIFFs for which the leader read its logs.
     pub logged_diffs: u64,
@@ -122,6 +132,9 @@ impl std::ops::AddAssign for Counters {
             power_cuts,
             faults,
             snapshots,
+            checked_snapshots,
+            snapshots_given_up,
+            refused_writes,
             diffs,
             logged_diffs,
             long_logs,
@@ -144,6 +157,9 @@ impl std::ops::AddAssign for Counters {
         self.power_cuts += power_cuts;
         self.faults += faults;
         self.snapshots += snapshots;
+        self.checked_snapshots += checked_snapshots;
+        self.snapshots_given_up += snapshots_given_up;
+        self.refused_writes += refused_writes;
         self.diffs += diffs;
         self.logged_diffs += logged_diffs;
         self.long_logs += long_logs;
@@ -188,6 +204,8 @@ impl World {
             fault_prng: Prng::new(seed, "faults"),
             faults_enabled: false,
             supervised: true,
+            failing_reads: 0,
+            lacks_space: None,
             counters: Counters::default(),
             calmed: 0,
             ambush: None,
@@ -287,6 +305,11 @@ impl World {
             Event::Net(event) => self.arrive(event),
             Event::Storage { node, boot } if self.runs(node, boot) => self.storage_done(node),
             Event::Snapshot { node, boot } if self.runs(node, boot) => self.snapshot_written(node),
+            Event::Measure { node, boot } if self.runs(node, boot) => {
+                self.watch_space(node);
+                self.settle(node);
+            }
+            Event::Check { node, boot, check } if self.runs(node, boot) => self.check_snapshot(node, check),
             Event::History { node, boot, link, read } if self.runs(node, boot) => {
                 self.input(node, Input::Link { link, event: read.into() });
             }
@@ -300,6 +323,8 @@ impl World {
             Event::Free { .. }
             | Event::Storage { .. }
             | Event::Snapshot { .. }
+            | Event::Measure { .. }
+            | Event::Check { .. }
             | Event::History { .. }
             | Event::Worked { .. } => {}
             Event::Boot { node } => self.boot_if_wanted(node),
@@ -324,6 +349,8 @@ impl World {
             | Event::Free { node, .. }
             | Event::Storage { node, .. }
             | Event::Snapshot { node, .. }
+            | Event::Measure { node, .. }
+            | Event::Check { node, .. }
             | Event::Worked { node, .. }
             | Event::History { node, .. } => *node,
             Event::Net(event) => self.net.target(*event)?,
@@ -354,7 +381,7 @@ impl World {
             Repair::Dns => self.repair_dns(),
             Repair::FreeDisk(node) => {
                 self.node(node).disk.limit(None);
-                self.input(node, Input::Headroom(DiskHeadroom::Enough));
+                self.input(node, Input::Space(Box::new(DiskSpace::on(Volume::UNKNOWN))));
             }
             Repair::QuickDisk(node) => self.node_mut(node).disk_slowness = 1,
             Repair::Unfence(node) => self.unfence(node),
@@ -390,6 +417,7 @@ impl World {
 fn machine(options: &Options, id: i64, clock_prng: &mut Prng) -> Node {
     let disk = SimDisk::new(Prng::new(options.seed, &format!("disk {id}")));
     disk.make_dirs(DATA_DIR);
+    disk.set_volumes(options.volumes);
     // The files of two machines must not have the same identity, or a copy from one to the other would not show.
     (0..100 * id).for_each(|_| disk.copy_files());
     if options.is_member(id) {

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use zk_core::admin_actions::Marker;
 use zk_core::effect::{HistoryToKeep, IoId, PersistOp};
 use zk_core::input::{DiskError, Input, LoadedData, Persisted};
+use zk_executor::PurgeEvent;
 use zk_jute::damage::{HistoryState, RepairProgress};
 use zk_jute::txn::LoggedTxn;
 use zk_jute::{OpCode, Zxid};
@@ -119,10 +120,14 @@ impl World {
             PersistOp::Load { .. } | PersistOp::RepairLog(_) => {}
             _ => ledger.unfinished = None,
         }
+        let before = self.files_before_purge(id).filter(|_| matches!(op, PersistOp::Load { .. }));
         let Some(process) = &mut self.node_mut(id).proc else { return };
         let result = process.storage.carry_out(op);
         if self.power_cut_if_dark(id) {
             return;
+        }
+        if let Ok(Persisted::Loaded(found)) = &result {
+            self.judge_purge(id, before, Some(found.tree.snapshot_bytes()));
         }
         if let Ok(done) = &result {
             self.account(id, op, done);
@@ -139,6 +144,7 @@ impl World {
     }
 
     fn persisted(&mut self, id: i64, io: IoId, result: Result<Persisted, DiskError>) {
+        self.note_lack_of_space(id, &result);
         self.input_only(id, Input::Persisted { io, result });
         self.measure_space(id);
         self.settle(id);
@@ -277,10 +283,18 @@ impl World {
     fn publish_snapshot(&mut self, id: i64) {
         let Some(process) = &mut self.node_mut(id).proc else { return };
         let Some((zxid, result)) = process.storage.publish_snapshot() else { return };
-        if !self.power_cut_if_dark(id) {
-            self.measure_space(id);
-            self.input(id, Input::SnapshotDone { zxid, result });
+        if self.power_cut_if_dark(id) {
+            return;
         }
+
+        self.note_lack_of_space(id, &result);
+        let done = Input::SnapshotDone { zxid, result };
+        if self.options.volumes.is_some() {
+            self.purge(id, PurgeEvent::SnapshotEnded(done));
+        } else {
+            self.input_only(id, done);
+        }
+        self.settle(id);
     }
 }
 

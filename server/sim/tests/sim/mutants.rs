@@ -1,7 +1,7 @@
 //! Would the sweep notice? An oracle must catch each named wrong behaviour of the core.
 
 use zk_sim::run::quiet_panics;
-use zk_sim::sweep::{ADMIN_SEEDS, OUTAGE_SEEDS, Sweep};
+use zk_sim::sweep::{ADMIN_SEEDS, FILLING_SEEDS, OUTAGE_SEEDS, Sweep};
 
 /// Seeds that are played for a mutant at most, from its own seed on. A change of the core moves the seeds that catch a mutant.
 const SEARCH: u64 = 30_000;
@@ -70,6 +70,14 @@ pub(crate) const CAUGHT_BY: &[(&str, u64)] = &[
     ("snap_frees_the_vote", OUTAGE_SEEDS + 37),
     ("intact_member_forgets_its_position", OUTAGE_SEEDS + 42),
     ("fenced_member_needs_a_leader", OUTAGE_SEEDS + 16),
+    ("data_grows_until_the_disk_is_full", FILLING_SEEDS + 1),
+    ("read_error_is_damage", FILLING_SEEDS + 5),
+    ("equal_volumes_are_one", FILLING_SEEDS + 185),
+    ("purge_trusts_unread_snapshots", FILLING_SEEDS + 46),
+    ("purge_forgets_corruption", FILLING_SEEDS + 46),
+    ("snapshot_goes_for_nothing", FILLING_SEEDS + 19),
+    ("purge_reckons_with_the_last_snapshot", FILLING_SEEDS + 7),
+    ("log_takes_the_room_of_a_snapshot", FILLING_SEEDS + 252),
     ("stop_names_only_commits", 9),
 ];
 

@@ -1,10 +1,11 @@
 //! The sweep that every change must pass, and the determinism without which no failing seed could be replayed.
 
 use zk_sim::clock::MS;
+use zk_sim::disk::Volumes;
 use zk_sim::net::Delays;
 use zk_sim::options::Options;
 use zk_sim::run::{Report, quiet_panics, run};
-use zk_sim::sweep::{ADMIN_SEEDS, Found, OUTAGE_SEEDS, Sweep};
+use zk_sim::sweep::{ADMIN_SEEDS, FILLING_SEEDS, Found, OUTAGE_SEEDS, Sweep};
 
 /// Seeds of the sweep; `SIM_SEEDS` asks for more or less.
 const SEEDS: u64 = 2_000;
@@ -49,6 +50,14 @@ fn the_administrator_finds_each_guarantee_kept() {
 fn no_outage_lasts_longer_than_it_must() {
     let found = pass(OUTAGE_SEEDS);
     assert!(found.counters.snaps >= found.seeds / 2, "{:?}", found.counters);
+}
+
+#[test]
+fn no_client_fills_a_volume_for_good() {
+    let counters = pass(FILLING_SEEDS).counters;
+    for count in [counters.refused_writes, counters.snapshots_given_up, counters.checked_snapshots] {
+        assert!(count * 2 >= seeds(), "{counters:?}");
+    }
 }
 
 #[test]
@@ -134,7 +143,7 @@ fn keeping_the_trace_does_not_change_the_run() {
 fn members_stay_within_small_volumes() {
     for seed in (0..seeds() / 100 + 1).chain([35, 84, 127]) {
         let options = Options {
-            volume: Some(64 << 10),
+            volumes: Some(Volumes::nominal(64 << 10)),
             prealloc: 0,
             snap_count: 100_000,
             purge: false,

@@ -16,6 +16,7 @@ use zk_member_api::insight::{
 };
 
 use crate::admin::context::Admin;
+use crate::admin::disk_shortage::{disk_shortage, disk_warning};
 use crate::admin::member::role;
 use crate::admin::operator::chroot_record::{chroot_logins, claimants};
 use crate::admin::operator::shares::{account_name, api_limits};
@@ -59,8 +60,8 @@ fn cause(admin: &Admin, peer_status: &PeerStatus) -> Option<String> {
             format!("has failed to resync: {why}")
         }
         (PeerStatus { disk_slow: true, .. }, _) => "has a slow disk".to_owned(),
-        _ if admin.storage.headroom() == DiskHeadroom::Critical => {
-            "has a full disk: grow its volume".to_owned()
+        (PeerStatus { disk: Some(disk), .. }, _) if disk.by_free_space() == DiskHeadroom::Critical => {
+            format!("has a full disk: {}. Free or add space", disk_shortage(admin, peer_status)?)
         }
         (PeerStatus { role: Role::Loading, .. }, _) => "reads its files".to_owned(),
         (PeerStatus { no_history: true, .. }, _) => "has no data yet".to_owned(),
@@ -70,7 +71,10 @@ fn cause(admin: &Admin, peer_status: &PeerStatus) -> Option<String> {
 }
 
 pub(super) async fn state(admin: &Admin) -> PublicState {
-    let status_sample = admin.status_sample().await;
+    let mut status_sample = admin.status_sample().await;
+    if status_sample.peer_status.disk_headroom() != DiskHeadroom::Enough {
+        status_sample = admin.status_with_disk().await;
+    }
     let (peer_status, id) = (&status_sample.peer_status, admin.config.my_id.0);
     PublicState {
         id,
@@ -82,6 +86,7 @@ pub(super) async fn state(admin: &Admin) -> PublicState {
             && !status_sample.stale,
         takes_clients: admin.shared.is_serving(),
         obstacle: obstacle(admin, peer_status),
+        disk_warning: disk_warning(admin, peer_status),
         secret_session_passwords: admin.has_secret_session_passwords(),
         members: admin
             .members

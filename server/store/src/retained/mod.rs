@@ -15,10 +15,9 @@
 //!
 //! A retained directory may be the only copy of a write. Only a user can tell whether that is needed, so the
 //! server never deletes an only copy. But if space is short, it may reduce a quarantine to its last state
-//! (`headroom.rs`). It may delete a directory that is known to be no only copy.
+//! (`purge/plan.rs`). It may delete a directory that is known to be no only copy.
 
 pub(crate) mod damaged;
-pub(crate) mod headroom;
 mod keep;
 pub(crate) mod list;
 pub(crate) mod manifest;

@@ -69,7 +69,7 @@ pub struct ResyncMarker {
 
 impl ResyncMarker {
     /// True if the directory `name` is the quarantine of this resync, complete or not.
-    pub(super) fn owns(&self, name: &str) -> bool {
+    pub(crate) fn owns(&self, name: &str) -> bool {
         name.strip_suffix(MOVING).unwrap_or(name) == self.quarantine
     }
 }

@@ -17,7 +17,8 @@ use crate::scrub::self_check::ExpectedFiles;
 /// The snapshots that each purge keeps, and the closed logs from the oldest of them on.
 #[derive(Clone, Debug, Default)]
 pub struct Fallback {
-    generation: u64,
+    /// The generation of the store, and how often lack of space has cut its retention.
+    era: (u64, u64),
     snapshots: Vec<Named>,
     logs: Vec<Named>,
     lengths: BTreeMap<PathBuf, u64>,
@@ -33,8 +34,9 @@ impl Fallback {
             return (self.clone(), Vec::new());
         };
 
-        // A cut, an installation and a recovery remove and shorten files, so a list of another generation proves nothing.
-        let earlier = if self.generation == expected_files.generation { self } else { &Self::default() };
+        // A cut, an installation and a recovery remove and shorten files, and so does a purge on a full volume.
+        let era = (expected_files.generation, expected_files.retention_cuts);
+        let earlier = if self.era == era { self } else { &Self::default() };
         let snapshots = union(snapshots, &earlier.snapshots);
         let logs = union(logs, &earlier.logs);
 
@@ -57,7 +59,7 @@ impl Fallback {
 
         let snapshots = measured(kept_snapshots, &lengths);
         let logs = measured(closed_logs, &lengths);
-        (Self { generation: expected_files.generation, snapshots, logs, lengths }, findings)
+        (Self { era, snapshots, logs, lengths }, findings)
     }
 }
 

@@ -30,6 +30,7 @@ const SEAL: [u8; 5] = [0, 0, 0, 1, b'/'];
 pub struct ExpectedFiles {
     pub(crate) layout: Layout,
     pub(crate) generation: u64,
+    pub(crate) retention_cuts: u64,
     durable: Zxid,
     /// See [`crate::record::hard_state::HardState::epoch_ends`].
     epoch_ends: Vec<Zxid>,
@@ -47,6 +48,7 @@ impl<D: Disk> Store<D> {
         Some(ExpectedFiles {
             layout: self.layout.clone(),
             generation: self.snapshots.generation(),
+            retention_cuts: self.snapshots.retention_cuts(),
             durable: self.end.durable(),
             epoch_ends: self.record.epoch_ends().to_vec(),
             accepted: self.epochs.accepted(),

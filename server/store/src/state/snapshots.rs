@@ -1,10 +1,12 @@
 //! Which snapshots can be relied on, and the *generation* of the history: a number that rises with each recovery, cut and
 //! installation, so that work of another thread from before that is dropped.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
+use crate::mutants::is_active;
 use crate::names::snapshot_zxid;
+use crate::purge::plan::Verdict;
 
 #[derive(Debug, Default)]
 pub(crate) struct KnownSnapshots {
@@ -12,8 +14,10 @@ pub(crate) struct KnownSnapshots {
     verified: BTreeSet<PathBuf>,
     /// A recovery could not use them, although their checksums may fit.
     rejected: BTreeSet<PathBuf>,
-    /// A purge has found them corrupt. Only later purges use that: a recovery judges each file itself.
-    corrupt: BTreeSet<PathBuf>,
+    /// What purges have found, and the length of the file. A recovery judges each file itself.
+    verdicts: BTreeMap<PathBuf, (Verdict, u64)>,
+    /// How often a purge has kept fewer snapshots than it should.
+    retention_cuts: u64,
     generation: u64,
     accepted: u64,
 }
@@ -38,8 +42,29 @@ impl KnownSnapshots {
         self.accepted
     }
 
-    pub(crate) fn is_corrupt(&self, path: &Path) -> bool {
-        self.corrupt.contains(path)
+    /// `None` if the present purge must read the file, which has this length now.
+    pub(crate) fn verdict_of(&self, path: &Path, bytes: u64) -> Option<Verdict> {
+        let found =
+            self.verdicts.get(path).filter(|(_, length)| *length == bytes).map(|(verdict, _)| *verdict);
+        self.is_rejected(path).then_some(Verdict::Corrupt).or(found)
+    }
+
+    pub(crate) fn record_verdict(&mut self, path: PathBuf, bytes: u64, verdict: Verdict) {
+        self.verdicts.insert(path, (verdict, bytes));
+    }
+
+    /// A corrupt file stays so. Each other one may have changed by the next purge.
+    pub(crate) fn end_purge(&mut self) {
+        self.verdicts
+            .retain(|_, (verdict, _)| *verdict == Verdict::Corrupt && !is_active("purge_forgets_corruption"));
+    }
+
+    pub(crate) const fn cut_retention(&mut self) {
+        self.retention_cuts += 1;
+    }
+
+    pub(crate) const fn retention_cuts(&self) -> u64 {
+        self.retention_cuts
     }
 
     pub(crate) fn is_rejected(&self, path: &Path) -> bool {
@@ -53,7 +78,7 @@ impl KnownSnapshots {
     /// The file was written or read completely. It may have replaced a bad one of the same name.
     pub(crate) fn accept(&mut self, path: PathBuf) {
         self.rejected.remove(&path);
-        self.corrupt.remove(&path);
+        self.verdicts.remove(&path);
         self.verified.insert(path);
         self.accepted += 1;
     }
@@ -62,20 +87,16 @@ impl KnownSnapshots {
         self.rejected.insert(path);
     }
 
-    pub(crate) fn mark_corrupt(&mut self, path: PathBuf) {
-        self.corrupt.insert(path);
-    }
-
     /// The file is about to be removed. If it is rejected, it stays so, because the removal can fail.
     pub(crate) fn give_up(&mut self, path: &Path) {
         self.verified.remove(path);
-        self.corrupt.remove(path);
+        self.verdicts.remove(path);
     }
 
     /// The snapshot of a leader has replaced all others, so no bad one is left.
     pub(crate) fn installed(&mut self, path: PathBuf) {
         self.rejected.clear();
-        self.corrupt.clear();
+        self.verdicts.clear();
         self.verified.insert(path);
     }
 }

@@ -5,7 +5,10 @@ use zk_jute::txn::LoggedTxn;
 use zk_jute::{Epoch, Zxid};
 use zk_store::check::{Severity, check_dir};
 use zk_store::dump::for_each_txn;
-use zk_store::{Disk, MAX_UNSYNCED, MemDisk, Store, StoreConfig, StoreError, read_history};
+use zk_store::{
+    Disk, Goal, MAX_UNSYNCED, MemDisk, PurgeStep, Shortfall, SnapshotCheck, Store, StoreConfig, StoreError,
+    read_history,
+};
 
 fn history() -> (MemDisk, Store<MemDisk>) {
     let disk = MemDisk::new();
@@ -219,80 +222,82 @@ fn a_purge_keeps_three_good_snapshots_and_every_log_they_need() {
     );
 }
 
+/// The read with which a purge begins. `None` if it has nothing to remove.
+fn first_check(store: &mut Store<MemDisk>, retain: usize) -> Option<SnapshotCheck<MemDisk>> {
+    match store.purge_step(&Goal::retention(retain)).expect("a step") {
+        PurgeStep::Verify(check) => Some(check),
+        PurgeStep::Done => None,
+        PurgeStep::Removed(..) => panic!("files went before a read"),
+    }
+}
+
 /// The fault: `zk-server purge` failed if the member synchronized at that moment.
 #[test]
 fn a_purge_removes_nothing_if_a_snapshot_goes_before_it_is_verified() {
     let (_, mut store) = history();
     snapshot(&mut store, zxid(1, 14));
-    let check = store.begin_purge(3).expect("begin");
+    let check = first_check(&mut store, 3).expect("files can go");
     store.truncate(zxid(1, 7)).expect("truncate");
-    assert!(store.finish_purge(check.verify().expect("verify")).expect("finish").is_empty());
+    store.record_verdict(check.run());
+    assert!(store.purge(3).expect("purge").is_empty());
 }
 
 /// The fault: whole snapshots were read between two writes.
 #[test]
 fn a_purge_is_verified_beside_the_store_and_removes_only_if_what_was_verified_is_still_there() {
-    let begun = || {
+    let verified = || {
         let (disk, mut store) = history();
         snapshot(&mut store, zxid(1, 14));
-        let check = store.begin_purge(3).expect("begin");
-        append(&mut store, zxid(1, 15));
-        store.sync().expect("sync");
-        let plan = std::thread::spawn(|| check.verify().expect("verify")).join().expect("the thread");
-        (disk, store, plan)
+        for counter in 15..18 {
+            let check = first_check(&mut store, 3).expect("three are read");
+            log(&mut store, 1, counter..=counter);
+            store.record_verdict(std::thread::spawn(|| check.run()).join().expect("the thread"));
+        }
+        (disk, store)
     };
-    let nothing = Vec::<std::path::PathBuf>::new();
-    let (disk, mut store, plan) = begun();
-    snapshot(&mut store, zxid(1, 15));
-    let removed = store.finish_purge(plan).expect("finish");
-    assert_eq!(removed, ["snapshot.0", "snapshot.100000004", "log.100000001"].map(path));
-    assert_eq!(recovered(&disk).1.snapshot_zxid, Some(zxid(1, 15)), "one that came meanwhile stays");
+    assert!(matches!(verified().1.purge_step(&Goal::retention(3)), Ok(PurgeStep::Removed(..))));
 
-    let (_, mut store, plan) = begun();
-    store.truncate(zxid(1, 13)).expect("truncate");
-    assert_eq!(store.finish_purge(plan).expect("finish"), nothing, "history was cut");
-    let (disk, mut store, plan) = begun();
+    let (disk, mut store) = verified();
     remove(&disk, "snapshot.100000008");
-    assert_eq!(store.finish_purge(plan).expect("finish"), nothing, "one is gone");
-    let (disk, mut store, plan) = begun();
+    assert!(first_check(&mut store, 3).is_some(), "an older one takes its place");
+    let (disk, mut store) = verified();
     write(&disk, "snapshot.100000008", b"another");
-    assert_eq!(store.finish_purge(plan).expect("finish"), nothing, "one is another");
+    assert!(first_check(&mut store, 3).is_some(), "it is read again");
+
+    // Fault: a snapshot that ended during a purge began no further one, and the appends outran the removal.
+    let (_, mut store) = verified();
+    snapshot(&mut store, zxid(1, 17));
+    assert!(store.purge(3).expect("purge").contains(&path("snapshot.100000008")));
 }
 
-/// Four snapshots, and the store that has written them. Any two but the first are too large for a quick check.
-fn large_snapshots() -> (MemDisk, Store<MemDisk>) {
+/// Four snapshots, and the store that has written them.
+fn four_snapshots() -> (MemDisk, Store<MemDisk>) {
     let disk = MemDisk::new();
     let (mut store, _) = recovered(&disk);
     snapshot(&mut store, Zxid::ZERO);
     for counter in 1..=3 {
         log(&mut store, 1, counter..=counter);
-        let mut large = tree_snapshot("own", zxid(1, counter));
-        large.nodes[1].data = Some(vec![7; 600_000].into());
-        store.write_snapshot(&large, zxid(1, counter)).expect("snapshot");
+        snapshot(&mut store, zxid(1, counter));
     }
     (disk, store)
 }
 
 #[test]
 fn a_purge_reads_no_snapshot_while_it_has_nothing_to_remove() {
-    let (mut store, _) = recovered(&large_snapshots().0);
-    assert!(!store.begin_purge(3).expect("begin").is_quick(), "one can go, so the others are read");
-    for retain in [4, 5] {
-        assert!(store.begin_purge(retain).expect("begin").is_quick(), "{retain} are kept");
-        assert!(store.purge(retain).expect("purge").is_empty());
-    }
+    let (mut store, _) = recovered(&four_snapshots().0);
+    assert_eq!([5, 4, 3].map(|retain| first_check(&mut store, retain).is_some()), [false, false, true]);
 }
 
 #[test]
 fn a_purge_that_corrupt_snapshots_have_stopped_reads_again_only_when_it_can_remove_one() {
     let (newest, older) = (["snapshot.100000003"].as_slice(), ["snapshot.100000001", "snapshot.100000002"]);
     for corrupt in [newest, &older] {
-        let (disk, mut store) = large_snapshots();
+        let (disk, mut store) = four_snapshots();
         for name in corrupt {
             flip(&disk, name, 40);
         }
         assert!(store.purge(3).expect("purge").is_empty());
-        assert!(store.begin_purge(3).expect("begin").is_quick(), "{corrupt:?}");
+        assert!(first_check(&mut store, 3).is_none(), "{corrupt:?}");
 
         log(&mut store, 1, 4..=4);
         snapshot(&mut store, zxid(1, 4));
@@ -303,28 +308,29 @@ fn a_purge_that_corrupt_snapshots_have_stopped_reads_again_only_when_it_can_remo
 
 #[test]
 fn a_purge_trusts_no_snapshot_just_because_this_process_wrote_it() {
-    let (disk, mut store) = large_snapshots();
+    let (disk, mut store) = four_snapshots();
     flip(&disk, "snapshot.100000002", 40);
     assert_eq!(store.purge(3).expect("purge"), [path("snapshot.100000002")]);
 }
 
 #[test]
 fn a_corrupt_newest_snapshot_does_not_keep_a_purge_from_making_room_for_the_next() {
-    let (disk, mut store) = large_snapshots();
+    let (disk, mut store) = four_snapshots();
     flip(&disk, "snapshot.100000003", 40);
     assert!(store.purge(3).expect("purge").is_empty());
 
-    let plan = store.begin_purge_for_snapshot(3, 1, true).expect("begin").verify().expect("verify");
-    assert_eq!(store.finish_purge(plan).expect("finish"), [path("snapshot.0")]);
+    let goal = Goal { retain: 3, urgent: Shortfall { snapshots: 1, logs: 0 }, ..Goal::default() };
+    let removed = purge_until_freed(&disk, &mut store, goal);
+    assert_eq!(removed, ["snapshot.0"]);
 }
 
 #[test]
 fn a_snapshot_that_replaces_a_corrupt_one_during_a_purge_counts_as_good() {
-    let (disk, mut store) = large_snapshots();
+    let (disk, mut store) = four_snapshots();
     flip(&disk, "snapshot.100000003", 40);
-    let plan = store.begin_purge(3).expect("begin").verify().expect("verify");
+    let checked = first_check(&mut store, 3).expect("one can go").run();
     snapshot(&mut store, zxid(1, 3));
-    assert!(store.finish_purge(plan).expect("finish").is_empty());
+    store.record_verdict(checked);
     assert_eq!(store.purge(3).expect("purge"), [path("snapshot.0")]);
 }
 

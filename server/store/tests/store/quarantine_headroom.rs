@@ -3,9 +3,9 @@
 use crate::common::*;
 use zk_jute::{Epoch, Zxid};
 use zk_store::mem_disk::Survival;
-use zk_store::{Disk, MemDisk, RetainedKind, Store, list_retained};
+use zk_store::{Disk, Goal, MemDisk, Shortfall, Store, list_retained};
 
-const OLDER: [&str; 4] = ["snapshot.0", "log.100000001", "snapshot.100000003", "log.100000004"];
+const OLDER: [&str; 4] = ["snapshot.0", "snapshot.100000003", "log.100000001", "log.100000004"];
 const NEWEST: &str = "snapshot.100000007";
 const LAST_LOG: &str = "log.100000007";
 
@@ -31,28 +31,36 @@ fn quarantined(flipped: &[&str], has_diverged: bool) -> (MemDisk, Store<MemDisk>
     (disk, store)
 }
 
-fn removed(store: &mut Store<MemDisk>, bytes: u64, has_headroom: &dyn Fn() -> bool) -> Vec<String> {
-    let Some(spare) = store.spare_files() else { return Vec::new() };
-    let paths = store.remove_spare_files(&spare, bytes, has_headroom).expect("remove");
-    paths.iter().map(|path| path.file_name().expect("name").to_string_lossy().into_owned()).collect()
+/// The files that go before an installation which wants `wanted` bytes, and cannot do without `least`.
+fn removed_for(disk: &MemDisk, store: &mut Store<MemDisk>, wanted: u64, least: u64) -> Vec<String> {
+    let [quarantines, vital] = [wanted, least].map(|snapshots| Shortfall { snapshots, logs: 0 });
+    purge_until_freed(
+        disk,
+        store,
+        Goal { quarantines, vital, is_one_volume: true, is_installation: true, ..Goal::default() },
+    )
+}
+
+fn removed((disk, mut store): (MemDisk, Store<MemDisk>)) -> Vec<String> {
+    removed_for(&disk, &mut store, u64::MAX, 0)
 }
 
 /// Faults: a later zxid of the leader counted as proof that it had a write, and the last copy of that write was removed.
 #[test]
 fn a_quarantine_keeps_its_newest_intact_snapshot_and_all_later_files() {
-    let gone = |flipped| removed(&mut quarantined(flipped, false).1, 0, &|| false);
+    let gone = |flipped| removed(quarantined(flipped, false));
     assert_eq!(gone(&[LAST_LOG]), OLDER);
     assert_eq!(gone(&[LAST_LOG, NEWEST]), OLDER[..1]);
-    assert_eq!(gone(&[NEWEST, OLDER[2], OLDER[0]]), [OLDER[0], OLDER[2]]);
+    assert_eq!(gone(&[NEWEST, OLDER[1], OLDER[0]]), OLDER[..2]);
 }
 
 /// Fault: a member did not join if the leader's snapshot did not fit beside data that the leader had too.
 #[test]
 fn a_quarantine_that_a_leader_has_gives_up_all_files_unless_its_tree_was_outvoted() {
     let gone = |has_diverged| {
-        let mut store = quarantined(&[LAST_LOG], has_diverged).1;
+        let (disk, mut store) = quarantined(&[LAST_LOG], has_diverged);
         store.cover_quarantine().expect("cover");
-        removed(&mut store, 0, &|| false)
+        removed((disk, store))
     };
     assert_eq!(gone(false), [&OLDER[..], &[NEWEST, LAST_LOG]].concat());
     assert_eq!(gone(true), OLDER);
@@ -97,8 +105,8 @@ fn a_member_takes_its_files_back_whole_or_not_at_all_and_keeps_its_epochs() {
 /// Fault: such a quarantine left no space for the leader's snapshot, or for the log that followed it.
 #[test]
 fn a_quarantine_makes_headroom_also_if_its_data_has_diverged_or_a_user_has_requested_the_resync() {
-    for (_, mut store) in [quarantined(&[LAST_LOG], true), quarantined(&[], false)] {
-        assert_eq!(removed(&mut store, 0, &|| false), OLDER);
+    for member in [quarantined(&[LAST_LOG], true), quarantined(&[], false)] {
+        assert_eq!(removed(member), OLDER);
     }
 }
 
@@ -107,38 +115,30 @@ fn a_quarantine_makes_headroom_also_if_its_data_has_diverged_or_a_user_has_reque
 fn after_the_resync_each_quarantine_gives_up_all_but_its_last_intact_state() {
     for (flipped, gone) in [(&[][..], &OLDER[..]), (&[LAST_LOG, NEWEST], &[OLDER[0], NEWEST])] {
         let (disk, mut store) = quarantined(flipped, false);
-        let name = &retained(&disk, &config(), RetainedKind::Quarantine)[0];
-        let thin = || zk_store::thin_quarantine(&disk, &config(), name, &|| false).expect("remove");
-        assert_eq!(thin(), None);
+        let goal = Goal { quarantines: Shortfall::ENDLESS, ..Goal::default() };
+        assert_eq!(purge_until_freed(&disk, &mut store, goal), OLDER[..0]);
         store
             .install_snapshot(&tree_snapshot("leader", zxid(1, 9)), zxid(1, 9), &[], Epoch::new(1))
             .expect("install");
         store.end_resync().expect("end");
-        let removed = thin().expect("the resync is over");
-        assert!(
-            removed.iter().map(|path| path.file_name().expect("name")).eq(gone.iter().copied()),
-            "{removed:?}"
-        );
+        assert_eq!(purge_until_freed(&disk, &mut store, goal), gone);
     }
 }
 
 #[test]
 fn a_quarantine_gives_up_no_more_than_the_installation_needs() {
     let (disk, mut store) = quarantined(&[LAST_LOG], false);
-    disk.set_capacity(Some(disk.used()));
-    assert_eq!(removed(&mut store, disk.used(), &|| false), OLDER[..0], "that would not make room");
-    let full = disk.used();
-    assert_eq!(removed(&mut store, 10, &|| disk.used() < full), OLDER[..1]);
+    assert_eq!(
+        removed_for(&disk, &mut store, disk.used(), disk.used()),
+        OLDER[..0],
+        "that would not make room"
+    );
+    assert_eq!(removed_for(&disk, &mut store, 10, 10), OLDER[..1]);
 
-    disk.set_capacity(None);
     disk.power_cut(Survival::Nothing);
-    let (mut store, found) = recovered(&disk);
+    let (_, found) = recovered(&disk);
     assert!(
         matches!(found.history, zk_jute::damage::HistoryState::AwaitsResync((_, required)) if required == zxid(1, 9)),
         "the debt stays"
     );
-    store
-        .install_snapshot(&tree_snapshot("leader", zxid(1, 9)), zxid(1, 9), &[], Epoch::new(1))
-        .expect("install");
-    assert_eq!(removed(&mut store, 0, &|| false), OLDER[..0], "it has a history again");
 }

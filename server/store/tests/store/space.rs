@@ -1,13 +1,12 @@
 //! What the store does to stay small: no padding in closed logs, short extensions, and a purge in steps.
 
-use std::cell::Cell;
-
 use zk_jute::Zxid;
 use zk_store::mem_disk::Survival;
-use zk_store::{MemDisk, Store, StoreConfig, headroom_for_resync};
+use zk_store::{Fallback, Goal, MemDisk, Shortfall, Store, StoreConfig, headroom_for_resync};
 
 use crate::common::{
-    TreeSnapshot, config, log, log_len, names, read, recovered, recovered_with, snapshot, write, zxid, zxids,
+    TreeSnapshot, config, log, log_len, names, purge_until_freed, read, recovered, recovered_with, snapshot,
+    write, zxid, zxids,
 };
 
 const PADDING: u64 = 100_000;
@@ -98,29 +97,52 @@ fn with_three_snapshots() -> (MemDisk, Store<MemDisk>) {
     (disk, store)
 }
 
+const fn for_snapshots(bytes: u64) -> Shortfall {
+    Shortfall { snapshots: bytes, logs: 0 }
+}
+
+const ON_ONE_VOLUME: Goal = Goal {
+    retain: 3,
+    is_one_volume: true,
+    old_files: Shortfall::NONE,
+    quarantines: Shortfall::NONE,
+    urgent: Shortfall::NONE,
+    vital: Shortfall::NONE,
+    is_installation: false,
+};
+
 #[test]
 fn a_purge_for_an_installation_keeps_the_newest_intact_snapshot_with_its_logs() {
     let (disk, mut store) = with_three_snapshots();
-    assert!(store.purge_for_install(&|| true).expect("purged").is_empty());
-
     write(&disk, "snapshot.100000005", b"damaged");
-    let removed = store.purge_for_install(&|| false).expect("purged");
-    let removed: Vec<_> = removed.iter().filter_map(|path| path.file_name()?.to_str()).collect();
-    assert_eq!(removed, ["snapshot.100000001", "log.100000001"]);
+    let beyond_oldest = read(&disk, "snapshot.100000001").len() as u64 + 1;
+    let mut purge = |bytes| {
+        purge_until_freed(
+            &disk,
+            &mut store,
+            Goal { vital: for_snapshots(bytes), is_installation: true, ..ON_ONE_VOLUME },
+        )
+    };
+
+    assert!(purge(disk.used()).is_empty(), "that would need the last intact snapshot");
+    assert_eq!(purge(beyond_oldest), ["snapshot.100000001", "log.100000001"]);
+    assert!(purge(1).is_empty());
     let found = Store::open(disk, config()).recover(TreeSnapshot::default).expect("the history is whole");
     assert_eq!(found.last_logged, zxid(1, 6));
 }
 
-/// Fault: the old logs could go only after a snapshot, for which they left no room.
+/// Faults: the old logs could go only after a snapshot, for which they left no room. The scrub took their removal for a loss.
 #[test]
 fn a_purge_gives_up_the_third_snapshot_only_if_that_makes_room_for_the_next() {
     let (disk, mut store) = with_three_snapshots();
+    let (listed, _) = Fallback::default().compare(&disk, &store.expected_files().expect("in use"));
     let beyond_oldest = read(&disk, "snapshot.100000001").len() as u64 + 1;
-    let mut purge = |bytes, has_logs| {
-        let check = store.begin_purge_for_snapshot(3, bytes, has_logs).expect("purge");
-        let plan = check.verify().expect("verified");
-        let removed = store.finish_purge(plan).expect("purged");
-        removed.iter().filter_map(|path| Some(path.file_name()?.to_str()?.to_owned())).collect::<Vec<_>>()
+    let mut purge = |bytes, is_one_volume| {
+        purge_until_freed(
+            &disk,
+            &mut store,
+            Goal { urgent: for_snapshots(bytes), is_one_volume, ..ON_ONE_VOLUME },
+        )
     };
 
     assert!(purge(0, true).is_empty(), "the snapshot fits");
@@ -128,6 +150,7 @@ fn a_purge_gives_up_the_third_snapshot_only_if_that_makes_room_for_the_next() {
     assert!(purge(beyond_oldest, false).is_empty(), "the logs free another volume");
     assert_eq!(purge(beyond_oldest, true), ["snapshot.100000001", "log.100000001"]);
     assert!(purge(1, true).is_empty(), "two snapshots stay");
+    assert_eq!(listed.compare(&disk, &store.expected_files().expect("in use")).1, [""; 0]);
 
     write(&disk, "snapshot.100000005", b"damaged");
     let found = Store::open(disk, config()).recover(TreeSnapshot::default).expect("the history is whole");
@@ -136,6 +159,7 @@ fn a_purge_gives_up_the_third_snapshot_only_if_that_makes_room_for_the_next() {
 
 #[test]
 fn a_purge_that_stops_early_leaves_each_snapshot_with_its_logs() {
+    let mut removed: Vec<String> = Vec::new();
     for files in 0..10 {
         let disk = MemDisk::new();
         let (mut store, _) = recovered(&disk);
@@ -144,9 +168,11 @@ fn a_purge_that_stops_early_leaves_each_snapshot_with_its_logs() {
             store.roll().expect("roll");
             snapshot(&mut store, zxid(1, 2 * round + 1 + round % 2));
         }
-        let (plan, asked) = (store.begin_purge(3).expect("purge").verify().expect("verified"), Cell::new(0));
-        let removed =
-            store.finish_purge_until(plan, &|| asked.replace(asked.get() + 1) == files).expect("purged");
+        // One byte more than the last round has freed.
+        let missing =
+            removed.iter().map(|name| read(&disk, name).len() as u64).sum::<u64>() + u64::from(files > 0);
+        removed =
+            purge_until_freed(&disk, &mut store, Goal { old_files: for_snapshots(missing), ..ON_ONE_VOLUME });
         assert_eq!(removed.len(), files.min(8), "three snapshots stay");
         let snapshots: Vec<_> =
             names(&disk).into_iter().filter(|name| name.starts_with("snapshot.")).collect();

@@ -33,8 +33,6 @@ pub(crate) struct Disks {
     pub(crate) measured_every: u64,
     /// The size that each member last measured.
     pub(super) measured: BTreeMap<MemberId, u64>,
-    /// The members that were asked to purge. That frees their space only after the other steps of the reconcile.
-    pub(super) purging: Vec<MemberId>,
     ticks: u64,
 }
 
@@ -51,9 +49,6 @@ impl Fake {
         }
         let disks = &mut self.disks;
         disks.ticks += 1;
-        for id in disks.purging.drain(..) {
-            self.members.entry(id).and_modify(|member| member.store.disk_low = false);
-        }
         for (id, volume) in &mut self.volumes {
             if disks.unbound.contains(id) {
                 continue;

@@ -50,7 +50,6 @@ impl Fake {
             Step::Record { .. } | Step::Initialize { beside: None, .. } | Step::Promote { .. } => {
                 panic!("oracle: {step:?}: the ensemble has begun")
             }
-            Step::Purge { member, .. } => self.disks.purging.push(*member),
             Step::AllowSelfRepair { member, alone } => {
                 let before = std::mem::replace(&mut self.member(member.0).store.heals_alone, *alone);
                 assert_ne!(before, *alone, "it knows that already");

@@ -14,12 +14,14 @@ pub struct WriteHeadroom {
     pub disk_full: bool,
     /// The most bytes of data that a write may carry, even if it replaces as many.
     pub carried_max: u64,
+    /// Data whose snapshot exceeds this grows no further.
+    pub snapshot_max: u64,
 }
 
 impl Default for WriteHeadroom {
     /// No limit.
     fn default() -> Self {
-        Self { data_max: usize::MAX, disk_full: false, carried_max: u64::MAX }
+        Self { data_max: usize::MAX, disk_full: false, carried_max: u64::MAX, snapshot_max: u64::MAX }
     }
 }
 
@@ -37,8 +39,15 @@ impl MemoryGuard {
         !self.fits(size, self.refused.unwrap_or(1), data_max)
     }
 
-    /// Judges a write that carries `carried` bytes of data, and adds `grown` bytes to data of `size` bytes.
-    pub(super) fn admit(&mut self, size: usize, grown: usize, carried: usize) -> Result<(), ErrorCode> {
+    /// Judges a write that carries `carried` bytes of data, and adds `grown` bytes to data of `size` bytes. A snapshot
+    /// of that data would have `snapshot` bytes.
+    pub(super) fn admit(
+        &mut self,
+        size: usize,
+        grown: usize,
+        carried: usize,
+        snapshot: impl FnOnce() -> u64,
+    ) -> Result<(), ErrorCode> {
         if carried as u64 > self.headroom.carried_max {
             return Err(ErrorCode::SystemError);
         }
@@ -47,7 +56,8 @@ impl MemoryGuard {
         }
         let fits = self.fits(size, grown, self.headroom.data_max);
         self.refused = (!fits).then_some(grown);
-        if fits && !self.headroom.disk_full { Ok(()) } else { Err(ErrorCode::SystemError) }
+        let has_disk_space = !self.headroom.disk_full && snapshot() <= self.headroom.snapshot_max;
+        if fits && has_disk_space { Ok(()) } else { Err(ErrorCode::SystemError) }
     }
 
     fn fits(&self, size: usize, grown: usize, data_max: usize) -> bool {

@@ -349,7 +349,9 @@ impl PrepStep<'_> {
         let grown = self.overlay.grown();
         let size = self.overlay.footprint(self.tree).saturating_sub(grown);
         let size = if mutant!("guard_ignores_outstanding") { self.tree.footprint() } else { size };
-        self.guard.admit(size, grown, self.carried)
+        // The writes under way take about as much in a snapshot as in memory.
+        let snapshot = || self.tree.snapshot_bytes() + size.saturating_sub(self.tree.footprint()) as u64;
+        self.guard.admit(size, grown, self.carried, snapshot)
     }
 
     fn check_session(&mut self) -> Result<(), ErrorCode> {

@@ -46,18 +46,16 @@ use crate::Shared;
 use crate::admin_actions::Marker;
 use crate::config::{Configurations, Membership, PeerConfig, QuorumVerifier};
 use crate::effect::{Effect, EndCause, Observation, PersistOp, Sink};
-use crate::input::{DiskHeadroom, LinkId};
+use crate::input::LinkId;
 use crate::mutants::{mutant, mutate};
 use crate::recovery::data_state::{DataState, VotingRule};
 use crate::recovery::resync::Resync;
 use crate::session::LocalSessions;
 use crate::session::secret::FirstSecretVotes;
 use crate::shared::Extensions;
+use crate::space::DiskReport;
 use crate::time::{AwakeClock, Instant, Now};
 use crate::tree::{DataTree, first_of_chunk};
-
-/// The bytes that a node takes in a snapshot, without its path and data. `space.rs` estimates a snapshot's size with it.
-const STORED_NODE: usize = 80;
 
 /// Why a role ends.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -141,11 +139,15 @@ pub(crate) struct MemberState {
     pub data_state: DataState,
     /// What this member stores in the file `lineage`.
     pub lineage_tracker: LineageTracker,
-    /// How much free space the disk has.
-    pub headroom: DiskHeadroom,
+    /// The last measurement of the volumes.
+    pub disk: Option<DiskReport>,
     /// The bytes of data that writes may still put into the log: the last measurement of the disk, less the transactions that it
     /// did not see. While the disk is short of space, a leader refuses a write that carries more.
     space_for_data: u64,
+    /// [`crate::space::DiskSpace::beside_snapshot`], less the appends that the disk has got since.
+    space_beside_snapshot: u64,
+    /// The estimated size of the last snapshot that has begun.
+    begun_snapshot_bytes: u64,
     /// While it leads: what the disks of its followers still take.
     pub follower_space: FollowerSpace,
     pub memory: MemoryUse,
@@ -161,7 +163,7 @@ pub(crate) struct MemberState {
     /// This member learns from a Java server, which knows only Java's passwords.
     leader_lacks_keyring: bool,
     /// This member has not served with its files, or gives them up. Its keyring lies beside them, and may be of another history.
-    pub may_have_foreign_key: bool,
+    may_have_foreign_key: bool,
     first_secret_votes: FirstSecretVotes,
 }
 
@@ -214,8 +216,10 @@ impl MemberState {
             mismatches_before_tree: 0,
             data_state: DataState::default(),
             lineage_tracker: LineageTracker::default(),
-            headroom: DiskHeadroom::Enough,
+            disk: None,
             space_for_data: u64::MAX,
+            space_beside_snapshot: u64::MAX,
+            begun_snapshot_bytes: 0,
             follower_space: FollowerSpace::default(),
             memory: MemoryUse::new(config.memory),
             resync: None,
@@ -418,17 +422,16 @@ impl Ctx<'_> {
     }
 
     /// Starts a snapshot whether it is due or not, and returns its zxid. Returns `None` if another one is being written, if
-    /// the disk is so full that the log needs the rest, or if the tree is released, tentative or suspected of divergence.
+    /// it would not fit on the disk, or if the tree is released, tentative or suspected of divergence.
     pub(crate) fn snapshot_now(&mut self) -> Option<Zxid> {
         let is_suspect = self.member.data_state.suspected_divergence().is_some();
-        // A small snapshot may still fit on a disk that is nearly full.
-        let lacks_space = self.member.headroom == DiskHeadroom::Critical && !self.member.snapshots.fits();
-        if self.member.snapshots.is_in_flight() || is_suspect || lacks_space {
+        if self.member.snapshots.is_in_flight() || is_suspect || !self.member.has_room_for_snapshot() {
             return None;
         }
         let TreePlace::Shared = self.member.load.tree else { return None };
 
         let tree_snapshot = Box::new(self.member.shared.tree.read().clone());
+        self.member.begun_snapshot_bytes = tree_snapshot.snapshot_bytes();
         self.member.snapshots.began(self.now.mono);
         self.member.memory.snapshot_began();
 

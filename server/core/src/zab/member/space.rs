@@ -12,29 +12,56 @@ use std::sync::atomic::Ordering;
 use zk_jute::quorum::QuorumPacket;
 use zk_jute::{ServerId, Zxid};
 
-use super::{Ctx, MemberState, STORED_NODE};
+use super::{Ctx, MemberState};
 use crate::effect::PersistOp;
 use crate::mutants::{mutant, mutate};
-use crate::space::{DiskHeadroom, DiskSpace};
+use crate::space::{DiskHeadroom, DiskReport, DiskSpace};
 use crate::time::Instant;
 use crate::zab::write_space::WriteSpace;
 
 impl MemberState {
     /// The volumes were measured.
-    pub(crate) fn space_measured(&mut self, space: &DiskSpace) {
-        self.snapshots.set_budget(space.budget(self.snapshot_bytes()));
+    pub(crate) fn space_measured(&mut self, space: &DiskSpace) -> DiskReport {
+        let report = space.judge(self.snapshot_bytes(), self.disk.as_ref());
+        self.disk = Some(report);
+        self.snapshots.set_budget(space.budget(report.data_bytes));
         self.snapshots.set_last_bytes(space.newest_snapshot_bytes);
         // The measurement has not seen the appends that are under way.
         self.space_for_data = space.for_data().saturating_sub(self.journal.unlogged_bytes() as u64);
+        // The tree may have shrunk since the snapshot began that is being written.
+        let coming =
+            report.data_bytes.max(if self.snapshots.is_in_flight() { self.begun_snapshot_bytes } else { 0 });
+        self.space_beside_snapshot = space.beside_snapshot(coming).saturating_sub(self.bytes_in_disk_queue());
+        self.publish_disk_full();
+        report
+    }
+
+    pub(crate) fn disk_headroom(&self) -> DiskHeadroom {
+        self.disk.as_ref().map(DiskReport::headroom).unwrap_or_default()
+    }
+
+    fn bytes_in_disk_queue(&self) -> u64 {
+        self.journal.unlogged_bytes().saturating_sub(self.io.held_bytes()) as u64
+    }
+
+    /// The tree may have grown or been loaded since the last measurement, and the appends in the queue come first.
+    pub(super) fn has_room_for_snapshot(&self) -> bool {
+        let Some(mut space) = self.disk.map(|disk| disk.space).filter(|space| !space.is_ignored()) else {
+            return true;
+        };
+        if space.is_one_volume {
+            space.snapshots.free = space.snapshots.free.saturating_sub(self.bytes_in_disk_queue());
+        }
+        space.budget(self.snapshot_bytes()).fits
     }
 
     /// What this member's disk still takes. With little space, a write may carry only as many bytes as the log has room for.
     fn own_space(&self) -> WriteSpace {
-        match self.headroom {
-            DiskHeadroom::Enough => WriteSpace::AMPLE,
-            headroom => {
-                WriteSpace { is_full: headroom == DiskHeadroom::Critical, for_data: self.space_for_data }
-            }
+        let Some(disk) = &self.disk else { return WriteSpace::AMPLE };
+        WriteSpace {
+            is_full: disk.headroom() == DiskHeadroom::Critical,
+            for_data: if disk.headroom() == DiskHeadroom::Enough { u64::MAX } else { self.space_for_data },
+            data_max: disk.space.data_max(),
         }
     }
 
@@ -45,10 +72,13 @@ impl MemberState {
 
     /// Adds the space on this member's disk to a packet for its leader.
     pub(crate) fn reporting_space(&self, packet: QuorumPacket) -> QuorumPacket {
-        // If snapshots fit, this learner holds appends until a purge has freed space. So it reports no limit, which would only make the
+        // If snapshots fit, this learner holds appends until a purge has freed space. So it reports no limit for them, which would only make the
         // leader refuse writes that fit.
-        let frees_space = self.headroom == DiskHeadroom::Low && self.snapshots.fits();
-        if frees_space { packet } else { self.own_space().add_to(packet) }
+        let is_low_for_now =
+            |disk: &DiskReport| disk.headroom() == DiskHeadroom::Low && disk.for_data == DiskHeadroom::Enough;
+        let frees_space = self.disk.as_ref().is_some_and(is_low_for_now) && self.snapshots.fits();
+        let own = self.own_space();
+        WriteSpace { for_data: if frees_space { u64::MAX } else { own.for_data }, ..own }.add_to(packet)
     }
 
     /// Reads the space on a learner's disk from its FOLLOWERINFO or PING.
@@ -65,21 +95,24 @@ impl MemberState {
     }
 
     /// Tells the connections whether a full disk is the reason for refusals. They then slow down clients that retry.
-    pub(crate) fn publish_disk_full(&self) {
+    fn publish_disk_full(&self) {
         self.shared.disk_full.store(self.write_space().is_full, Ordering::Relaxed);
     }
 
-    /// An estimate of a snapshot of the tree, without compression.
     pub(crate) fn snapshot_bytes(&self) -> u64 {
-        let tree = self.applied_tree();
-        tree.approximate_data_size() + (tree.node_count() * STORED_NODE) as u64
+        self.applied_tree().snapshot_bytes()
     }
 
     /// The most bytes of transactions that a DIFF should have, from memory or from the logs. A learner writes no snapshot during a
     /// synchronization. Its volume is taken to be like this member's, unless it has reported less `space`.
     pub(super) fn diff_bytes_max(&self, space: WriteSpace) -> u64 {
-        // A snapshot in place of the DIFF helps only if it is smaller.
-        self.snapshots.log_max().min(space.for_data).max(self.snapshot_bytes())
+        // A snapshot in place of the DIFF helps only if it is smaller, or goes to another volume.
+        let has_log_volume = self.disk.as_ref().is_some_and(|disk| !disk.space.is_one_volume);
+        self.snapshots.log_max().min(space.for_data).max(if has_log_volume {
+            0
+        } else {
+            self.snapshot_bytes()
+        })
     }
 
     /// True if the transactions in memory after `after` are too large for a DIFF to `learner`.
@@ -145,7 +178,17 @@ impl MemberState {
     fn log_may_grow(&self, coming: usize) -> bool {
         // The snapshot policy counts only applied transactions. So it must be told of those that the disk has got beyond them.
         let unapplied = self.journal.unapplied_bytes().saturating_sub(self.io.held_bytes() + coming);
-        self.snapshots.allows(unapplied as u64)
+        let is_purging = self.disk.as_ref().is_some_and(|disk| disk.space.is_purging);
+        let frees_space = is_purging || self.snapshots.is_in_flight();
+        mutate!(mutant!("log_takes_the_room_of_a_snapshot") => frees_space = false);
+
+        // A wait needs a snapshot or a purge that ends it.
+        let is_within_budget = self.snapshots.allows(unapplied as u64);
+        if frees_space {
+            is_within_budget && self.space_beside_snapshot > 0
+        } else {
+            is_within_budget || !self.snapshots.fits()
+        }
     }
 }
 
@@ -157,6 +200,8 @@ impl Ctx<'_> {
         let committed = self.member.journal.committed();
         // The log must stay in order, so an append never passes a held one.
         if self.member.io.held_since().is_none() && self.member.log_may_grow(bytes.len()) {
+            self.member.space_beside_snapshot =
+                self.member.space_beside_snapshot.saturating_sub(bytes.len() as u64);
             self.member.io.submit(PersistOp::Append { zxid, bytes, committed }, self.out);
         } else {
             self.member.io.hold(zxid, bytes, committed, self.now.mono);
@@ -178,7 +223,11 @@ impl Ctx<'_> {
             if waiting_helps(self.member) && !is_overdue && !self.member.log_may_grow(0) {
                 return;
             }
+
+            let held_bytes = self.member.io.held_bytes();
             self.member.io.release_one(self.out);
+            let released = (held_bytes - self.member.io.held_bytes()) as u64;
+            self.member.space_beside_snapshot = self.member.space_beside_snapshot.saturating_sub(released);
         }
     }
 }

@@ -222,3 +222,30 @@ pub(crate) fn record_len() -> usize {
 pub(crate) fn retained(disk: &MemDisk, cfg: &StoreConfig, kind: zk_store::RetainedKind) -> Vec<String> {
     zk_store::retained_of_kind(disk, cfg, kind).into_iter().map(|one| one.name).collect()
 }
+
+/// Runs a purge whose shortfalls shrink by what it frees, and returns the names of the removed files.
+pub(crate) fn purge_until_freed(
+    disk: &MemDisk,
+    store: &mut Store<MemDisk>,
+    goal: zk_store::Goal,
+) -> Vec<String> {
+    let used = disk.used();
+    let rest = |it: zk_store::Shortfall| {
+        let freed = used.saturating_sub(disk.used());
+        zk_store::Shortfall {
+            snapshots: it.snapshots.saturating_sub(freed),
+            logs: it.logs.saturating_sub(freed),
+        }
+    };
+    let zk_store::Goal { old_files, quarantines, urgent, vital, .. } = goal;
+    let now = || zk_store::Goal {
+        old_files: rest(old_files),
+        quarantines: rest(quarantines),
+        urgent: rest(urgent),
+        vital: rest(vital),
+        ..goal
+    };
+
+    let removed = store.purge_for(now).expect("purge").into_iter().flat_map(|(_, paths)| paths);
+    removed.map(|path| path.file_name().expect("name").to_string_lossy().into_owned()).collect()
+}
