@@ -61,6 +61,7 @@ pub fn print(config: &Config, as_json: bool, out: &mut dyn Write) -> anyhow::Res
             "tls": secure,
             "mode": name,
             "secret_session_passwords": state.as_ref().map(|state| state.secret_session_passwords),
+            "disk_warning": disk_warning,
             "error": error,
         });
         writeln!(out, "{answer}")?;
@@ -91,7 +92,9 @@ fn why_not_serving(config: &Config) -> String {
         // The member does not know its configuration file, and a person should be able to paste the command.
         Ok(Ok(PublicState { obstacle: Some(obstacle), .. })) => {
             ["trust", "initialize", "resync"].into_iter().fold(format!("the server {obstacle}"), |text, command| {
-                text.replace(&format!("`zk-server {command}`"), &format!("`zk-server {command} --config {file}`"))
+                let (bare, whole) = (format!("`zk-server {command}`"), format!("`zk-server {command} --config {file}`"));
+                // Another member has a file of its own.
+                text.replace(&bare, &whole).replace(&format!("{whole} on server"), &format!("{bare} on server"))
             })
         }
         Ok(Ok(PublicState { synced: true, .. })) => "the server has just begun to serve: ask again".to_owned(),

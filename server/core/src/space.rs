@@ -26,10 +26,14 @@ const PADDING_SHARE: u64 = 32;
 const PADDING_LEAST: u64 = 4096;
 /// Snapshots after which a start needs no earlier file. The first one closes the log, and that log may end after it.
 const REPAIRS: u64 = 4;
-/// The data must fit so often: in two verified snapshots, and in the next.
-const SNAPSHOT_COPIES: u64 = 3;
-/// Their three or four logs have up to half a snapshot each.
-const LOG_COPIES: u64 = 2;
+/// Snapshots and purges can go on while the data fits so often: in one verified snapshot, and in the next. Their logs need about
+/// as much as a third one.
+const FEWEST_COPIES: u64 = 2;
+/// Growth ends so many copies earlier, which is room for a second verified snapshot, and for the writes under way.
+const SPARE_COPIES: u64 = 2;
+/// If they cannot go on, writes that carry data leave free space of this part of the data: for its deletion, and for a snapshot of
+/// the rest.
+const WAY_BACK_SHARE: u64 = 4;
 /// From so many percent of its limit on, the data makes the headroom low.
 const DATA_LOW_PERCENT: u64 = 80;
 /// Data that has reached a limit must shrink by this part of it, so that the state does not change with each write.
@@ -113,9 +117,9 @@ impl DiskReport {
         self.for_logs.max(self.for_snapshots)
     }
 
-    /// True if `dataLogDir` has less headroom than `dataDir`.
+    /// True if `dataLogDir` has the least headroom.
     pub fn is_about_logs(&self) -> bool {
-        self.for_logs > self.for_snapshots.max(self.for_data)
+        self.for_logs > self.for_snapshots && self.for_logs >= self.for_data
     }
 
     /// The volume with the least headroom.
@@ -207,7 +211,7 @@ impl DiskSpace {
         }
     }
 
-    /// The largest [data](DiskReport::data_bytes) with which snapshots and purges can go on for ever.
+    /// The size beyond which the [data](DiskReport::data_bytes) must not grow.
     pub fn data_max(&self) -> u64 {
         if self.is_ignored() || mutant!("data_grows_until_the_disk_is_full") {
             u64::MAX
@@ -221,8 +225,13 @@ impl DiskSpace {
         (data_bytes.saturating_mul(self.copies() * 100) / DATA_LOW_PERCENT).saturating_sub(self.usable())
     }
 
-    const fn copies(&self) -> u64 {
-        SNAPSHOT_COPIES + if self.is_one_volume { LOG_COPIES } else { 0 }
+    /// False if other files or an earlier release have left such data too little to replace one snapshot by the next for ever.
+    pub fn can_go_on(&self, data_bytes: u64) -> bool {
+        self.next_snapshot(data_bytes).saturating_mul(self.copies() - SPARE_COPIES) <= self.usable()
+    }
+
+    fn copies(&self) -> u64 {
+        FEWEST_COPIES + u64::from(self.is_one_volume) + SPARE_COPIES
     }
 
     /// The part of the snapshots' volume that other files leave to the history in use.
@@ -260,18 +269,21 @@ impl DiskSpace {
         self.logs.free < LOW_MOST
     }
 
-    /// Bytes of data that writes may still put into the log. Half of the critical space stays for deletes and sessions.
-    /// A large `disk.criticalBytes` does not raise that part.
-    pub(crate) fn for_data(&self) -> u64 {
-        let critical = self.critical_of(self.logs).min(self.logs.critical(None));
-        self.logs.free.saturating_sub(critical / 2)
+    /// Bytes of data that writes may still put into the log.
+    pub(crate) fn for_data(&self, data_bytes: u64) -> u64 {
+        let way_back = if self.can_go_on(data_bytes) { 0 } else { data_bytes / WAY_BACK_SHARE };
+        self.logs.free.saturating_sub(self.for_deletes().max(way_back))
+    }
+
+    /// Half of the critical space stays for deletes and sessions. A large `disk.criticalBytes` does not raise that part.
+    fn for_deletes(&self) -> u64 {
+        self.critical_of(self.logs).min(self.logs.critical(None)) / 2
     }
 
     /// Bytes that the log can take without leaving the next snapshot of such data too little.
     pub(crate) fn beside_snapshot(&self, data_bytes: u64) -> u64 {
         let snapshot = if self.is_one_volume { self.least_for(self.next_snapshot(data_bytes)) } else { 0 };
-        let reserved =
-            snapshot.saturating_sub(self.unfinished_bytes).saturating_add(self.logs.free - self.for_data());
+        let reserved = snapshot.saturating_sub(self.unfinished_bytes).saturating_add(self.for_deletes());
         if self.is_ignored() { u64::MAX } else { self.logs.free.saturating_sub(reserved) }
     }
 
@@ -349,7 +361,7 @@ mod tests {
     }
 
     #[test]
-    fn the_data_may_take_a_fifth_of_what_other_files_leave_or_a_third_without_logs() {
+    fn the_data_may_take_a_fifth_of_what_other_files_leave_or_a_quarter_without_logs() {
         let shared =
             DiskSpace { log_bytes: 1000, snapshot_bytes: 2000, unfinished_bytes: 250, ..space(2000, 10_000) };
         assert_eq!(
@@ -360,7 +372,7 @@ mod tests {
         assert_eq!([970, 969].map(|data| shared.judge(data, Some(&critical)).headroom()), [Critical, Low]);
         assert_eq!([800, 1000].map(|data| shared.missing_for(data)), [0, 1250]);
 
-        assert_eq!(DiskSpace { is_one_volume: false, ..shared }.data_max(), 4000 / 3);
+        assert_eq!(DiskSpace { is_one_volume: false, ..shared }.data_max(), 4000 / 4);
         let ignored = DiskSpace { low: Some(0), critical: Some(0), ..shared };
         assert_eq!((ignored.data_max(), ignored.budget(0).log), (u64::MAX, u64::MAX));
     }

@@ -21,8 +21,8 @@ use zk_jute::tree_snapshot::UnappliedTail;
 use zk_store::{Disk, MemberFiles, Recovered, Store, StoreError, discard_older_quarantines, stream_snapshot};
 
 pub use self::errors::{disk_error, failure};
-use self::purge_goal::goal_for_installation;
 pub use self::purge_goal::{goal_for_data, measure};
+use self::purge_goal::{goal_for_installation, goal_for_log};
 use self::purger::purge_at_once;
 pub use self::purger::{PurgeEvent, PurgeProgress, Purger};
 
@@ -131,9 +131,12 @@ fn load(
     }
 
     // The first write of the next role would fail, and take the store out of use before a purge beside it has ended.
-    let (space, data_bytes) = (host.gauge(), tree.snapshot_bytes());
-    if space().judge(data_bytes, None).by_free_space() == DiskHeadroom::Critical {
-        purge_at_once(host.store(), || goal_for_data(&space(), data_bytes))?;
+    let space = host.gauge();
+    if space().judge(0, None).by_free_space() == DiskHeadroom::Critical {
+        let (_, config) = host.store().directory();
+        let data_bytes =
+            tree.snapshot_bytes() + found.tail.iter().map(|txn| txn.bytes.len() as u64).sum::<u64>();
+        purge_at_once(host.store(), || goal_for_log(&space(), data_bytes, config.asks_voters))?;
     }
 
     Ok(Persisted::Loaded(Box::new(LoadedData {

@@ -40,9 +40,9 @@ pub fn goal_for_data(space: &DiskSpace, data_bytes: u64) -> Goal {
 
     // A follower whose data has outgrown its volume fills it in any case. It needs the space of its older snapshot to install the
     // leader's, when the data has shrunk.
-    let can_go_on = snapshot.saturating_mul(3) <= space.usable();
     let least = (space.least_for(snapshot) + log).saturating_sub(space.unfinished_bytes);
-    let vital = if can_go_on { up_to(space, least, critical_of_logs / 2) } else { Shortfall::NONE };
+    let vital =
+        if space.can_go_on(data_bytes) { up_to(space, least, critical_of_logs / 2) } else { Shortfall::NONE };
 
     let threshold =
         |volume: Volume| space.low_of(volume).saturating_add((volume.total / LEAD_SHARE).min(LEAD_MOST));
@@ -55,6 +55,17 @@ pub fn goal_for_data(space: &DiskSpace, data_bytes: u64) -> Goal {
         up_to(space, half(space.snapshots, short.snapshots), half(space.logs, short.logs)).max(short);
     let quarantines = short.max(Shortfall { snapshots: space.missing_for(data_bytes), logs: 0 });
     Goal { old_files, quarantines, urgent, vital, ..no_goal(space) }
+}
+
+/// Room for the log of a member that has not served yet, and so knows the size of its data only roughly. `has_voters`: a leader
+/// could send it a snapshot.
+pub(crate) fn goal_for_log(space: &DiskSpace, data_bytes: u64, has_voters: bool) -> Goal {
+    let mut goal = goal_for_data(space, data_bytes);
+    if !has_voters {
+        goal.vital = up_to(space, 0, space.critical_of(space.logs) / 2);
+    }
+    (goal.urgent.snapshots, goal.vital.snapshots) = (0, 0);
+    goal
 }
 
 /// Room to write a leader's snapshot and a log of these sizes. Until they are durable, the old files may have the only other copy of

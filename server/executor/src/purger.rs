@@ -10,7 +10,7 @@ use zk_store::{
 };
 
 use crate::errors::disk_error;
-use crate::purge_goal::goal_for_data;
+use crate::purge_goal::{goal_for_data, goal_for_log};
 
 /// After each failed read or removal in a row, one more measurement begins no purge, up to so many. That is 2 s while space is low.
 const PAUSE_MAX: u32 = 10;
@@ -81,9 +81,16 @@ impl Purger {
 
         let goal = || {
             let space = space();
-            let data_bytes =
-                data_bytes.filter(|_| !zk_core::mutants::is_active("purge_reckons_with_the_last_snapshot"));
-            goal_for_data(&space, data_bytes.unwrap_or(space.newest_snapshot_bytes))
+            let is_stale = zk_core::mutants::is_active("purge_reckons_with_the_last_snapshot");
+            match data_bytes {
+                Some(bytes) => {
+                    goal_for_data(&space, if is_stale { space.newest_snapshot_bytes } else { bytes })
+                }
+                // The load has done what only it can judge.
+                None => {
+                    Goal { vital: Shortfall::NONE, ..goal_for_log(&space, space.newest_snapshot_bytes, true) }
+                }
+            }
         };
         if !self.is_checking {
             let ended = self.step_until_check(store, &goal, &mut progress);

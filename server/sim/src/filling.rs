@@ -45,7 +45,7 @@ pub fn run(seed: u64, keep_trace: bool) -> Report {
     run_with(options(seed), keep_trace, |world| {
         let mut prng = Prng::new(world.options.seed, "filling");
         let volumes = world.options.volumes.expect("these runs have volumes");
-        let largest = volumes.data / prng.between(100, 400);
+        let largest = volumes.data / prng.between(60, 400);
         let burst = prng.between(1, 6) as usize;
 
         let client = world.add_client();

@@ -85,3 +85,22 @@ def test_cleanup_names_a_corrupt_snapshot(tmp_path: Path) -> None:
 
     assert f"Not counting this snapshot: {newest}" in run("cleanup", member.data, "-n", 3).stdout
     assert newest.exists() and len(list(member.log_folder.glob("snapshot.*"))) == 4
+    assert str(newest) in run("cleanup", member.data, "-n", 10).stdout, "also if no file can go"
+
+
+def test_large_writes_at_the_limit_fill_no_volume_of_the_logs(volume: Path) -> None:
+    """Fault: the last create took the data beyond a third of its volume, and no further snapshot was written."""
+    logs = volume / "logs"
+    logs.mkdir()
+    subprocess.run(["mount", "-t", "tmpfs", "-o", "size=100m", "logs", logs], check=True)
+    (volume / "ballast").write_bytes(bytes(293 * MIB))
+    member = Member(volume, OURS, settings={"dataLogDir": logs}).start()
+
+    with client(member.address) as zk:
+        with pytest.raises(SystemZookeeperError):
+            for number in range(100):
+                zk.create(f"/n{number}", bytes(1_000_000))
+        for _ in range(200):
+            zk.set("/n0", bytes(1_000_000))
+    assert "no space left" not in member.log.read_text()
+    member.kill()

@@ -55,6 +55,7 @@ impl Peer {
             is_detached: member.lineage_tracker.is_detached(),
             choice: if is_serving { 0 } else { self.vote_recovery.choice },
             match_zxid: Zxid::ZERO,
+            birthmark: member.birthmark(),
             epochs: rows[rows.len().saturating_sub(ROWS_MAX)..].iter().copied().collect(),
             record,
         })

@@ -155,9 +155,12 @@ impl Summaries<'_> {
     /// Row 6.
     fn has_quorum_against(&self, summary: &Summary, rival: &Summary, relation: Relation) -> bool {
         let is_holder = |other: &Summary| {
-            // The files of a Java server do not say where they have served.
-            let belongs_here =
-                other.is_serving || other.has_served_at(self.place) || !rival.has_served_at(self.place);
+            // The files of a Java server do not say where they have served. But they may have the znodes of a member that does.
+            let has_rivals_past = other.birthmark != 0 && other.birthmark == rival.birthmark;
+            let belongs_here = has_rivals_past
+                || other.is_serving
+                || other.has_served_at(self.place)
+                || !rival.has_served_at(self.place);
             other.is_intact && belongs_here && other.last_zxid() > Zxid::ZERO && !other.is_rival_of(summary)
         };
         let holders = Vec::from_iter(self.members_with(is_holder));
@@ -211,16 +214,31 @@ mod tests {
         }
     }
 
-    #[test]
-    fn a_decision_prevails_over_later_transactions_that_no_quorum_can_have_logged() {
+    fn choice_between(summaries: [&Summary; 3]) -> Choice {
         let members =
             Membership::parse("server.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2").expect("three lines");
-        let (quorum, place) = (QuorumVerifier::new(&members), Place::default());
-        let (decided, later) = (intact(&[7, 8], Zxid::new(Epoch::new(1002), 1)), intact(&[7], zxid(4)));
-        let choice_with = |third: Summary| {
-            let all = [1, 2, 3].map(ServerId).into_iter().zip([&decided, &later, &third]).collect();
-            choose(&Summaries { all, quorum: &quorum, place: &place })
+        let all = [1, 2, 3].map(ServerId).into_iter().zip(summaries).collect();
+        choose(&Summaries { all, quorum: &QuorumVerifier::new(&members), place: &Place::default() })
+    }
+
+    /// Fault: all three waited after Java servers had gone on without the third.
+    #[test]
+    fn a_quorum_with_the_files_of_java_prevails_only_over_its_own_past() {
+        let last = Zxid::new(Epoch::new(2), 9);
+        let named = Summary { birthmark: 5, ..intact(&[7], zxid(3)) };
+        let choice_with = |birthmark| {
+            let of_java = Summary { record: HistoryRecord::default(), birthmark, ..intact(&[], last) };
+            choice_between([&of_java, &of_java, &named])
         };
+
+        assert!(matches!(choice_with(5), Choice::Made { losers, .. } if losers == [ServerId(3)].into()));
+        assert!(matches!(choice_with(6), Choice::Open(_)));
+    }
+
+    #[test]
+    fn a_decision_prevails_over_later_transactions_that_no_quorum_can_have_logged() {
+        let (decided, later) = (intact(&[7, 8], Zxid::new(Epoch::new(1002), 1)), intact(&[7], zxid(4)));
+        let choice_with = |third: Summary| choice_between([&decided, &later, &third]);
 
         let earlier = intact(&[7], zxid(3));
         assert!(

@@ -47,6 +47,8 @@ pub(crate) struct Summary {
     /// As in a [report](super::history_report::HistoryReport::match_zxid), which a member with a leader does not send. A leader that has
     /// just lost its quorum may be the only one that knows of a commit.
     pub match_zxid: Zxid,
+    /// Stands for the creation of its oldest znode, or is 0. Two histories with the same one have a common past.
+    pub birthmark: u64,
     pub epochs: EpochTable,
 }
 
@@ -182,7 +184,7 @@ impl Summary {
     }
 
     /// The form in votes and in the file `lineage`: the epoch and the zxid; the content; the sum of 1 for intact, 2 for serving and 4
-    /// for detached; the choice; the match zxid; the record; and the zxid and the time of each epoch.
+    /// for detached; the choice; the match zxid; the birthmark; the record; and the zxid and the time of each epoch.
     pub(crate) fn to_numbers(&self) -> Vec<i64> {
         let flags =
             i64::from(self.is_intact) + 2 * i64::from(self.is_serving) + 4 * i64::from(self.is_detached);
@@ -193,6 +195,7 @@ impl Summary {
             flags,
             self.choice.into(),
             self.match_zxid.0,
+            self.birthmark.cast_signed(),
         ];
         let rows = self.epochs.rows().iter().filter_map(|row| Some([row.zxid.0, row.began_ms?]));
         head.into_iter().chain(self.record.to_numbers()).chain(rows.flatten()).collect()
@@ -205,6 +208,7 @@ impl Summary {
         let flags = numbers.next()?;
         let choice = u32::try_from(numbers.next()?).ok()?;
         let match_zxid = Zxid(numbers.next()?);
+        let birthmark = numbers.next()?.cast_unsigned();
         let record = HistoryRecord::from_numbers(&mut numbers)?;
         let row = || Some(HistoryPoint { zxid: Zxid(numbers.next()?), began_ms: Some(numbers.next()?) });
 
@@ -217,6 +221,7 @@ impl Summary {
             is_detached: flags & 4 != 0,
             choice,
             match_zxid,
+            birthmark,
             epochs: std::iter::from_fn(row).take(ROWS_MAX).collect(),
         })
     }
@@ -326,7 +331,7 @@ mod tests {
         let summary = Summary { is_intact: true, is_detached: true, choice: 3, ..summary(&[8], Some(50)) };
         let told = summary.add_to(vote.clone());
 
-        let text = "#history-name 1 4294967305 2 5 3 0 1 8 8 0 0 0 0 4294967305 50\nversion=0";
+        let text = "#history-name 1 4294967305 2 5 3 0 0 1 8 8 0 0 0 0 4294967305 50\nversion=0";
         assert_eq!(told.config, Some(text.into()));
         assert_eq!((Summary::read(&told), Summary::read(&vote)), (Some(summary), None));
     }

@@ -195,8 +195,9 @@ impl VoteWait {
 
         let remedy = if let Some((member, _)) = serving {
             format!(
-                "To keep the writes of server {member}, restart it with the server.N lines of this member, and run `zk-server trust` \
-                 there if it then waits. To keep the writes of this member instead, stop it and run `zk-server trust` here"
+                "To keep the writes of server {member}, give both the same server.N lines, and restart the one that gets new lines. If \
+                 this member is to leave, stop it. To keep the writes of this member instead, stop server {member} first, and run \
+                 `zk-server trust` here"
             )
         } else if !gone.is_empty() {
             format!("Start server {}. To give that data up, run `zk-server trust` here", listed(gone))

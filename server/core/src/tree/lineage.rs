@@ -51,6 +51,16 @@ impl DataTree {
         self.node(ROOT).is_some_and(|root| root.stat().pzxid > 0)
     }
 
+    /// The zxid and the time at which a client has created the oldest child of the root.
+    pub(crate) fn first_birth(&self) -> Option<(i64, i64)> {
+        /// Each vote needs the result, and the root may have millions of children.
+        const CHILDREN_MAX: usize = 64;
+
+        let names = self.node(ROOT)?.child_names().take(CHILDREN_MAX);
+        let stats = names.filter_map(|name| Some(self.node(&format!("/{name}"))?.stat()));
+        stats.map(|stat| (stat.czxid, stat.ctime)).filter(|(czxid, _)| *czxid > 0).min()
+    }
+
     pub fn outline(&self) -> TreeOutline {
         let mut others: BTreeMap<&str, usize> = BTreeMap::new();
         let ephemerals = self.ephemerals().flat_map(|(_, paths)| paths).map(|path| &**path);

@@ -411,9 +411,9 @@ impl<'a> Site<'a> {
             hosts: self.hosts(),
             running: self.running(),
             cut: self.cut,
-            advised: self
-                .hosts()
-                .filter(|host| self.advice_of(host).is_some_and(|text| !text.contains(STOP_FIRST))),
+            advised: self.hosts().filter(|host| {
+                self.advice_of(host).is_some_and(|text| !STOP_FIRST.iter().any(|words| text.contains(words)))
+            }),
             takes_writes: !self.stored.is_busy && !self.world.leaders().is_empty(),
             lists: self.stored.hosts.iter().map(|host| host.list).collect(),
             versions: self.stored.hosts.iter().map(|host| host.past.len()).collect(),
@@ -450,6 +450,6 @@ impl<'a> Site<'a> {
 }
 
 /// Other steps stop that member, and the status then names the command alone.
-const STOP_FIRST: &str = "stop it and run";
+const STOP_FIRST: [&str; 2] = ["stop it and run", "first, and run"];
 const TRUST: &str = "`zk-server trust`";
 const INITIALIZE: &str = "`zk-server initialize`";

@@ -157,7 +157,21 @@ pub struct Purged {
 /// A directory cannot be listed, or a file cannot be removed.
 pub fn purge_directories<D: Disk>(disk: &D, cfg: &StoreConfig, retain: usize) -> Result<Purged, StoreError> {
     let mut inventory = Inventory::of(disk, &Layout::new(cfg), Purpose::Current)?;
-    let purged = first_removal(disk, cfg, &mut inventory, &Goal::retention(retain.max(MIN_RETAIN)));
+    let retain = retain.max(MIN_RETAIN);
+
+    // A person should hear of a corrupt snapshot even if no file can go.
+    let mut faults = Vec::new();
+    for snapshot in inventory.histories.iter().flat_map(|history| &history.snapshots) {
+        if inventory.verdicts.len() - faults.len() == retain {
+            break;
+        }
+        let read = inventory::read(disk, &snapshot.path, cfg.max_record);
+        inventory.verdicts.insert(snapshot.path.clone(), verdict_of(&read));
+        faults.extend(read.err());
+    }
+
+    let purged =
+        Purged { removed: first_removal(disk, cfg, &mut inventory, &Goal::retention(retain)), faults };
     for path in &purged.removed {
         files::remove_durably(disk, path)?;
     }
@@ -178,7 +192,7 @@ pub fn spare_bytes<D: Disk>(disk: &D, cfg: &StoreConfig) -> u64 {
         ..Goal::default()
     };
 
-    let spare = first_removal(disk, cfg, &mut inventory, &goal).removed;
+    let spare = first_removal(disk, cfg, &mut inventory, &goal);
     let snap_dir = Layout::new(cfg).snap_dir;
     spare
         .iter()
@@ -188,17 +202,20 @@ pub fn spare_bytes<D: Disk>(disk: &D, cfg: &StoreConfig) -> u64 {
 }
 
 /// Reads the snapshots that the plan asks for, and returns the first files that it chooses. It removes nothing.
-fn first_removal<D: Disk>(disk: &D, cfg: &StoreConfig, inventory: &mut Inventory, goal: &Goal) -> Purged {
-    let mut faults = Vec::new();
+fn first_removal<D: Disk>(
+    disk: &D,
+    cfg: &StoreConfig,
+    inventory: &mut Inventory,
+    goal: &Goal,
+) -> Vec<PathBuf> {
     loop {
         match next_step(inventory, goal) {
             Step::Verify(path) => {
-                let read = inventory::read(disk, &path, cfg.max_record);
-                inventory.verdicts.insert(path, verdict_of(&read));
-                faults.extend(read.err());
+                let verdict = verdict_of(&inventory::read(disk, &path, cfg.max_record));
+                inventory.verdicts.insert(path, verdict);
             }
-            Step::Remove(_, removed) => return Purged { removed, faults },
-            Step::Wait => return Purged { removed: Vec::new(), faults },
+            Step::Remove(_, files) => return files,
+            Step::Wait => return Vec::new(),
         }
     }
 }

@@ -18,6 +18,10 @@ use crate::recovery::history_summary::Content;
 const FILES_OF_A_MEMBER: &str = "these files come from a member of an ensemble, and this server runs standalone. If that is a mistake, stop it \
      and put the server.N lines back: the ensemble will not have the writes that it accepts";
 
+const fn may_store(txn: &Txn) -> bool {
+    !matches!(txn, Txn::CreateSession { .. } | Txn::CloseSession { .. } | Txn::Error { .. })
+}
+
 fn place_at<'a>(addresses: impl Iterator<Item = &'a HostPort>) -> Place {
     // Many ensembles have a wildcard in the line of the member itself.
     let addresses = addresses.filter(|address| !address.is_wildcard());
@@ -36,10 +40,6 @@ impl MemberState {
 
     pub(crate) fn content(&self) -> Content {
         let tree = self.applied_tree();
-        let may_store = |txn: &Txn| {
-            !matches!(txn, Txn::CreateSession { .. } | Txn::CloseSession { .. } | Txn::Error { .. })
-        };
-
         if tree.has_data() || self.journal.unapplied().any(|logged| may_store(&logged.txn)) {
             Content::Data
         } else if tree.has_had_znodes() {
@@ -47,6 +47,19 @@ impl MemberState {
         } else {
             Content::Untouched
         }
+    }
+
+    /// See [`crate::recovery::history_summary::Summary::birthmark`]. A young history may have all its znodes in the end of the log,
+    /// which a load leaves out of the tree.
+    pub(crate) fn birthmark(&self) -> u64 {
+        let first_logged = || {
+            self.journal
+                .unapplied()
+                .find(|logged| may_store(&logged.txn))
+                .map(|it| (it.header.zxid.0, it.header.time))
+        };
+        let birth = self.applied_tree().first_birth().or_else(first_logged);
+        birth.map_or(0, |(zxid, time)| (zxid.rotate_left(32) ^ time).cast_unsigned())
     }
 
     /// True if these files have never served with the listed voters. The member may then stand in for a host that has acknowledged

@@ -27,7 +27,8 @@ impl MemberState {
         self.snapshots.set_budget(space.budget(report.data_bytes));
         self.snapshots.set_last_bytes(space.newest_snapshot_bytes);
         // The measurement has not seen the appends that are under way.
-        self.space_for_data = space.for_data().saturating_sub(self.journal.unlogged_bytes() as u64);
+        self.space_for_data =
+            space.for_data(report.data_bytes).saturating_sub(self.journal.unlogged_bytes() as u64);
         // The tree may have shrunk since the snapshot began that is being written.
         let coming =
             report.data_bytes.max(if self.snapshots.is_in_flight() { self.begun_snapshot_bytes } else { 0 });
