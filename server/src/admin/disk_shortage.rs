@@ -16,6 +16,10 @@ pub(super) fn disk_shortage(admin: &Admin, peer_status: &PeerStatus) -> Option<D
     };
 
     let is_about_data = has_snapshots && report.for_data != DiskHeadroom::Enough;
+    // The refusal ends only a little below the limit.
+    let least_percent = if report.for_data == DiskHeadroom::Critical { 100 } else { 0 };
+    let data_percent = (report.data_bytes.saturating_mul(100) / space.data_max().max(1)).max(least_percent);
+
     Some(DiskShortage {
         directory: if has_snapshots { &config.data_dir } else { &config.data_log_dir }.display().to_string(),
         total: report.volume().total,
@@ -23,7 +27,7 @@ pub(super) fn disk_shortage(admin: &Admin, peer_status: &PeerStatus) -> Option<D
         snapshots: on_volume(space.snapshot_bytes + space.unfinished_bytes, 0),
         logs: on_volume(0, space.log_bytes),
         retained: on_volume(sample.retained_in_data_dir, sample.retained_in_log_dir),
-        data_percent: is_about_data.then(|| report.data_bytes.saturating_mul(100) / space.data_max().max(1)),
+        data_percent: is_about_data.then_some(data_percent),
     })
 }
 

@@ -69,6 +69,12 @@ impl FilesBefore {
         Self { in_use, only_copy, free: free_bytes(disk) }
     }
 
+    /// A load removes the last log if a failed write has left it without a transaction. The oracle for recovery judges that.
+    pub(crate) fn without_last_log(mut self) -> Self {
+        self.in_use.logs.pop();
+        self
+    }
+
     /// Returns true if a retained snapshot has gone. `data_bytes` is the size of the next snapshot, if the member has served.
     pub(crate) fn judge(
         &self,

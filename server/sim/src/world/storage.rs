@@ -12,6 +12,7 @@ use zk_jute::{OpCode, Zxid};
 use super::World;
 use crate::event::Event;
 use crate::oracle::ledger::{Entry, UnfinishedChange, check_recovery};
+use crate::oracle::space::FilesBefore;
 use crate::oracle::{Violation, epochs};
 use crate::storage::{ACCEPTED_EPOCH, CURRENT_EPOCH, RESYNC, Running, Storage};
 
@@ -127,7 +128,11 @@ impl World {
             return;
         }
         if let Ok(Persisted::Loaded(found)) = &result {
-            self.judge_purge(id, before, Some(found.tree.snapshot_bytes()));
+            self.judge_purge(
+                id,
+                before.map(FilesBefore::without_last_log),
+                Some(found.tree.snapshot_bytes()),
+            );
         }
         if let Ok(done) = &result {
             self.account(id, op, done);
