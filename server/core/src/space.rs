@@ -83,6 +83,8 @@ pub struct DiskSpace {
     pub newest_snapshot_bytes: u64,
     /// What is there of snapshots that are being written or received.
     pub unfinished_bytes: u64,
+    /// See [`Self::unsettled_since`]. The core sets it.
+    pub unsettled_bytes: u64,
     pub snapshot_count: u64,
     pub is_compressed: bool,
     /// A purge reads snapshots, and will then remove files.
@@ -155,6 +157,7 @@ impl DiskSpace {
             snapshot_bytes: 0,
             newest_snapshot_bytes: 0,
             unfinished_bytes: 0,
+            unsettled_bytes: 0,
             snapshot_count: 0,
             is_compressed: false,
             is_purging: false,
@@ -236,9 +239,27 @@ impl DiskSpace {
 
     /// The part of the snapshots' volume that other files leave to the history in use.
     pub fn usable(&self) -> u64 {
-        let own =
-            self.snapshot_bytes + self.unfinished_bytes + if self.is_one_volume { self.log_bytes } else { 0 };
-        self.snapshots.free.saturating_add(own).saturating_sub(self.critical_of(self.snapshots))
+        self.free_or_own()
+            .saturating_add(self.unsettled_bytes)
+            .saturating_sub(self.critical_of(self.snapshots))
+    }
+
+    fn free_or_own(&self) -> u64 {
+        self.snapshots.free.saturating_add(self.own_bytes())
+    }
+
+    const fn own_bytes(&self) -> u64 {
+        self.snapshot_bytes + self.unfinished_bytes + if self.is_one_volume { self.log_bytes } else { 0 }
+    }
+
+    /// The bytes that the file system counts as used, and will soon count as free. It may free a removed file only with its next
+    /// commit, and ext4 counts the blocks of a file twice while it writes them back. They must not pass for another program's.
+    pub(crate) fn unsettled_since(&self, before: &Self) -> u64 {
+        let removed = before.own_bytes().saturating_sub(self.own_bytes());
+        let missing =
+            before.free_or_own().saturating_add(before.unsettled_bytes).saturating_sub(self.free_or_own());
+        let written = before.unfinished_bytes.max(self.unfinished_bytes);
+        missing.min(before.unsettled_bytes + removed + written)
     }
 
     /// The size of a snapshot of such data. Only the last one shows what compression makes of it.
@@ -375,6 +396,21 @@ mod tests {
         assert_eq!(DiskSpace { is_one_volume: false, ..shared }.data_max(), 4000 / 4);
         let ignored = DiskSpace { low: Some(0), critical: Some(0), ..shared };
         assert_eq!((ignored.data_max(), ignored.budget(0).log), (u64::MAX, u64::MAX));
+    }
+
+    /// Fault: the limit fell for a moment, and a create was refused below it.
+    #[test]
+    fn own_files_lower_no_limit_while_the_file_system_catches_up() {
+        let mut before = DiskSpace { log_bytes: 3000, ..space(2250, 10_000) };
+        // The log goes, its space comes in two parts, and then another program takes some.
+        for (free, data_max) in [(2250, 1000), (4000, 1000), (5250, 1000), (4750, 900)] {
+            let now = space(free, 10_000);
+            before = DiskSpace { unsettled_bytes: now.unsettled_since(&before), ..now };
+            assert_eq!(before.data_max(), data_max, "{free}");
+        }
+
+        let counted_twice = DiskSpace { unfinished_bytes: 500, ..space(3750, 10_000) };
+        assert_eq!(counted_twice.unsettled_since(&before), 500);
     }
 
     #[test]

@@ -1,8 +1,8 @@
 //! The storage thread: carries out the ordered stream of disk operations of the core (invariant 1).
 //!
 //! Neighbouring appends share one fsync: what queues up during an fsync is written and synced together. Threads of
-//! their own write snapshots, and read them for a purge. This thread only renames and removes them. The first operation that a failure may
-//! concern reports it. Everything after that is dropped until the core asks for a reload (invariant 4).
+//! their own write snapshots, and read them for a purge. This thread only renames and removes them. The first
+//! operation that a failure may concern reports it. Everything after that is dropped until the core asks for a reload (invariant 4).
 //!
 //! Other threads reach the storage thread through [`handle`], and read [`status`] without waiting for the disk. These
 //! two files and [`mod@store_config`] import neither this one nor `monitor`, so other folders may import them. Only

@@ -112,12 +112,6 @@ impl DiskMonitor {
         self.asks_for_room.store(false, Ordering::Relaxed);
     }
 
-    /// A large file that is being removed has no name any more, and its space is not free yet. It would pass for another program's.
-    pub(super) fn without_reports<T>(&self, removal: impl FnOnce() -> T) -> T {
-        let _guard = self.reporting.lock();
-        removal()
-    }
-
     pub(super) fn set_purging(&self, is_purging: bool) {
         self.is_purging.store(is_purging, Ordering::Relaxed);
     }

@@ -20,9 +20,8 @@ impl Storage {
         let mut next = Some(event);
         while let Some(event) = next {
             let (space, data_bytes) = (|| self.monitor.measure(), self.shared.snapshot_bytes());
-            let PurgeProgress { has_news, inputs, answer, check } = self
-                .monitor
-                .without_reports(|| self.purger.advance(event, &mut self.store, &space, data_bytes));
+            let PurgeProgress { has_news, inputs, answer, check } =
+                self.purger.advance(event, &mut self.store, &space, data_bytes);
 
             self.monitor.set_purging(self.purger.is_purging());
             if has_news {

@@ -48,18 +48,19 @@ pub fn footprint<D: Disk>(disk: &D, cfg: &StoreConfig) -> Footprint {
     let length = |named: &Named| files::length_or_zero(disk, &named.path);
 
     let before = volumes();
-    let temporary = disk
-        .list(&layout.snap_dir)
-        .unwrap_or_default()
-        .into_iter()
-        .filter(|name| is_leftover(name) || name.starts_with(RECEIVED));
-    let unfinished = temporary.map(|name| files::length_or_zero(disk, &layout.in_snap_dir(&name))).sum();
     let logs = files::list_logs(disk, &layout).unwrap_or_default();
     let snapshots = files::list_snapshots(disk, &layout).unwrap_or_default();
     let (log_bytes, snapshot_bytes) = (
         logs.iter().rev().take(MEASURED).map(length).sum(),
         snapshots.iter().take(MEASURED).map(length).sum(),
     );
+    // In this order, a snapshot that gets its name meanwhile does not count twice.
+    let temporary = disk
+        .list(&layout.snap_dir)
+        .unwrap_or_default()
+        .into_iter()
+        .filter(|name| is_leftover(name) || name.starts_with(RECEIVED));
+    let unfinished = temporary.map(|name| files::length_or_zero(disk, &layout.in_snap_dir(&name))).sum();
 
     // A file that comes or goes meanwhile must count as the member's or as free. Otherwise it would pass for another program's.
     let after = volumes();

@@ -19,7 +19,7 @@ impl Peer {
     /// The adapter has measured the volumes. It does so before it reports a snapshot, and often while space is low.
     pub(super) fn space_measured(&mut self, parts: &mut CtxParts<'_>, space: &DiskSpace) {
         let (before, headroom_before) = (self.member.disk, self.member.disk_headroom());
-        let report = self.member.space_measured(space);
+        let report = self.member.space_measured(space, parts.now.mono);
         if report.headroom() != headroom_before {
             parts.out.emit(Effect::Observe(Observation::DiskHeadroom(Box::new(report))));
         }

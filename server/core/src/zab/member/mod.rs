@@ -148,6 +148,8 @@ pub(crate) struct MemberState {
     space_beside_snapshot: u64,
     /// The estimated size of the last snapshot that has begun.
     begun_snapshot_bytes: u64,
+    /// When [`crate::space::DiskSpace::unsettled_bytes`] cease to count.
+    unsettled_until: Instant,
     /// While it leads: what the disks of its followers still take.
     pub follower_space: FollowerSpace,
     pub memory: MemoryUse,
@@ -220,6 +222,7 @@ impl MemberState {
             space_for_data: u64::MAX,
             space_beside_snapshot: u64::MAX,
             begun_snapshot_bytes: 0,
+            unsettled_until: Instant::default(),
             follower_space: FollowerSpace::default(),
             memory: MemoryUse::new(config.memory),
             resync: None,

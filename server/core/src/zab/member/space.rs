@@ -19,9 +19,21 @@ use crate::space::{DiskHeadroom, DiskReport, DiskSpace};
 use crate::time::Instant;
 use crate::zab::write_space::WriteSpace;
 
+/// Btrfs has the rarest commits, every 30 s.
+const UNSETTLED_MAX_MS: u64 = 40_000;
+
 impl MemberState {
     /// The volumes were measured.
-    pub(crate) fn space_measured(&mut self, space: &DiskSpace) -> DiskReport {
+    pub(crate) fn space_measured(&mut self, space: &DiskSpace, now: Instant) -> DiskReport {
+        // Space that does not come back may belong to a snapshot of the volume.
+        let before = self.disk.map(|disk| disk.space);
+        if before.is_none_or(|before| before.unsettled_bytes == 0) {
+            self.unsettled_until = now.plus_ms(UNSETTLED_MAX_MS);
+        }
+        let unsettled_bytes =
+            before.filter(|_| now < self.unsettled_until).map_or(0, |before| space.unsettled_since(&before));
+        let space = DiskSpace { unsettled_bytes, ..*space };
+
         let report = space.judge(self.snapshot_bytes(), self.disk.as_ref());
         self.disk = Some(report);
         self.snapshots.set_budget(space.budget(report.data_bytes));
@@ -73,7 +85,7 @@ impl MemberState {
 
     /// Adds the space on this member's disk to a packet for its leader.
     pub(crate) fn reporting_space(&self, packet: QuorumPacket) -> QuorumPacket {
-        // If snapshots fit, this learner holds appends until a purge has freed space. So it reports no limit for them, which would only make the
+        // If snapshots fit, this learner holds appends until a purge has freed space. A limit for them would only make the
         // leader refuse writes that fit.
         let is_low_for_now =
             |disk: &DiskReport| disk.headroom() == DiskHeadroom::Low && disk.for_data == DiskHeadroom::Enough;
