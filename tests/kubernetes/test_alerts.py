@@ -158,13 +158,14 @@ def test_a_leak_alerts_until_the_user_deletes_it(operator, namespace, prometheus
         assert "refuses new data" in status and "the znodes are as large as its snapshots allow" in status, status
         page.expect("WritesRefused", "zk du", "/leak")
         zk.delete("/leak", recursive=True)
-        prometheus.wait_silent(*alerts)
+        wait_until(lambda: not any(map(prometheus.firing, alerts)), 90, "the alerts end", pause_s=0.5)
         zk.create("/more", b"data")
 
     if case == "one-down":
         namespace.zk("unfence", "zoo", down)
-    zoo.wait_rolled_out()
-    assert {zoo.served_by(pod, "/more") for pod in zoo.pods()} == {b"data"} and not any(zoo.status()["members"][n]["restarts"] for n in range(3))
+    prometheus.wait_silent(*alerts)
+    assert {zoo.served_by(pod, "/more") for pod in zoo.pods()} == {b"data"}
+    assert not any(member["restarts"] for member in zoo.status()["members"])
 
 
 def test_a_leader_with_wrong_data_is_repaired_and_pages_no_person(operator, namespace, story):

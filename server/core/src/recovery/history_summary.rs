@@ -161,15 +161,23 @@ impl Summary {
             || would_replace(unnamed, self)
     }
 
-    /// Gives a history without a name that of a member which shows it to be a later state of a rival.
+    /// Takes the name of a member that shows this history and a rival to be one.
     ///
-    /// Example: A has lost its name in epoch 5, and B has been down since epoch 3. C has the name of B, and epoch 5.
+    /// Example: B has been down since epoch 3. A has lost its name and its table of epochs in epoch 5, and may have a new name since.
+    /// C has both epochs.
     pub(crate) fn named_by<'a>(&'a self, all: &[&Self]) -> Cow<'a, Self> {
         let joins = |named: &Self, rival: &Self| {
-            !rival.name().is_empty() && rival.is_rival_of(self) && !rival.is_rival_of(named)
+            let is_unproven = !self.is_detached
+                && !rival.is_detached
+                && self.epochs.shares_an_epoch(&rival.epochs).is_none();
+            is_unproven
+                && !rival.name().is_empty()
+                && self.relation_to(rival) == Relation::Foreign
+                && !rival.is_rival_of(named)
         };
-        let mut named =
-            all.iter().filter(|it| self.name().is_empty() && !it.name().is_empty() && !it.is_rival_of(self));
+        let mut named = all
+            .iter()
+            .filter(|it| !it.name().is_empty() && it.last_zxid() > Zxid::ZERO && !it.is_rival_of(self));
         match named.find(|named| all.iter().any(|rival| joins(named, rival))) {
             None => Cow::Borrowed(self),
             Some(named) => {

@@ -101,6 +101,7 @@ fn rare_stories_pass() {
             ADMIN_SEEDS + 15_003_949,
             "`trust` applies the logs of a returning volume to a snapshot of another history",
         ),
+        (ADMIN_SEEDS + 11_005_579, "a member never joins a leader that has renamed their history"),
         (OUTAGE_SEEDS + 13_000_022, "a report from the first election makes a voter count as restored"),
     ] {
         assert_eq!(Sweep { from, ..Sweep::of(1) }.play().failed.len(), 0, "{fault}");
