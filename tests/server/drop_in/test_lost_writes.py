@@ -85,7 +85,8 @@ def test_an_emptied_member_waits_for_the_absent_voter_and_each_member_says_so(ho
     for member in hosts.running():
         for text in (status_of(member), member.said()):
             assert "waits for server 3, which may have writes after 0x" in text and "`zk-server trust" in text, text
-        assert f"`zk-server trust --config {member.config}`" in status_of(member)
+    assert f"`zk-server trust --config {hosts[2].config}`" in status_of(hosts[2])
+    assert "`zk-server trust` on server 2" in status_of(hosts[1])
 
     hosts.start(3)
     hosts.wait_ready()
